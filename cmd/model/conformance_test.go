@@ -169,7 +169,7 @@ func (w *producerWalk) compare() {
 	p := &w.model
 	for x, m := range p.replies {
 		if m != nothing && w.consumers[x].gone {
-			p.handleLost(name(x)) // the message comes back
+			p.handleFailure(name(x)) // the message comes back
 		} else if m != nothing {
 			w.want[x] = append(w.want[x], m)
 		}
@@ -182,7 +182,7 @@ func (w *producerWalk) compare() {
 		}
 		w.want[p.consumer] = append(w.want[p.consumer], m)
 		if w.consumers[p.consumer].gone {
-			p.handleLost(p.consumer)
+			p.handleFailure(p.consumer)
 		}
 	}
 	for x, c := range w.consumers {
@@ -347,7 +347,7 @@ func (w *consumerWalk) compare() {
 	synctest.Wait()
 	want, said := w.model.said, message(nothing)
 	if w.model.said = nothing; want != nothing && w.producer.gone {
-		w.model.handleLost() // the message comes back
+		w.model.handleFailure() // the message comes back
 		want = nothing
 	}
 	for len(w.producer.heard) > 0 {

@@ -53,13 +53,9 @@ type producer struct {
 }
 
 // The producer takes an element out of the sink only when the consumer has demanded it. Until then, it stays
-// in the sink's buffer, and Put waits while that is full. When the stream has been completed, the producer takes
-// everything.
+// in the sink's buffer, and Put waits while that is full.
 func (p *producer) take() {
 	p.taken = max(p.taken, min(p.put, p.demand))
-	if p.completed {
-		p.taken = p.put
-	}
 }
 
 // The producer sends in order, and only elements that have been demanded. It keeps them until they are
@@ -69,13 +65,13 @@ func (p *producer) next() message {
 	switch {
 	case p.consumer == nobody:
 		return nothing
-	case seq < p.taken && (seq < p.demand || bug == "greedy"):
+	case seq < min(p.taken, p.demand) || seq < p.put && bug == "greedy":
 		p.sent++
 		if bug == "careless" {
 			p.acked = p.sent
 		}
 		return say(StreamElement, seq, 1)
-	case p.completed && seq == p.taken && !p.endSent:
+	case p.completed && seq == p.put && !p.endSent:
 		p.endSent = true
 		if bug == "hurry" {
 			p.stopped = completed
@@ -108,7 +104,7 @@ func (p *producer) receive(from name, m message) {
 		p.stopped = cancelled
 	case Unsubscribe:
 		p.acknowledge(m.seq())
-		p.consumer = nobody
+		p.consumer, p.demand = nobody, 0
 	}
 	if p.stopped != open {
 		p.replies[from] = say(StreamClosed)
@@ -173,7 +169,7 @@ func (p *producer) heartbeat() {
 
 // A message to a consumer that has stopped comes back to the producer. Then another can take its place. Its last
 // message may still arrive, and counts.
-func (p *producer) handleLost(to name) {
+func (p *producer) handleFailure(to name) {
 	if to == p.consumer && bug != "loyal" {
 		p.silent = true
 	}
@@ -281,4 +277,4 @@ func (c *consumer) heartbeat() {
 }
 
 // A message to a producer that has stopped comes back to the consumer. Then the consumer stops, too.
-func (c *consumer) handleLost() { c.phase = stopped }
+func (c *consumer) handleFailure() { c.phase = stopped }

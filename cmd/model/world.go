@@ -289,10 +289,10 @@ func (t *step) receive(age int) bool {
 		}
 	case t.at == atConsumer && !world.silent:
 		t.at, t.what = atProducer, "a message to X comes back"
-		p.handleLost(x)
+		p.handleFailure(x)
 	case t.at == atProducer && c.phase == running:
 		t.at, t.what = atConsumer, "its message comes back"
-		c.handleLost()
+		c.handleFailure()
 		t.checkReceived(c0)
 		return t.links[x][atConsumer][now] == 0 // it comes back after the producer's last messages
 	}
