@@ -64,13 +64,13 @@ var measured atomic.Bool
 func main() {
 	flag.Parse()
 	if *useGob {
-		*window = cmp.Or(*window, 1024) // as casty has for small elements
+		*window = cmp.Or(*window, 4096) // as casty has for small elements
 	}
 	slog.SetLogLoggerLevel(slog.LevelError)
 	switch what := flag.Arg(0); {
 	case what == "":
 		report()
-	case !slices.Contains([]string{"stream", "messages", "slowest", "gap", "memory"}, what):
+	case !slices.Contains([]string{"stream", "messages", "slowest", "gap", "memory", "full"}, what):
 		fmt.Fprintf(os.Stderr, "bench: cannot measure %q\n", what)
 		os.Exit(2)
 	case *to != "":
@@ -102,6 +102,7 @@ func report() {
 	compare("1000 streams: the slowest, as a part of the mean", casty, other, "-streams=1000", "-window=256", "slowest")
 	compare("a small stream beside 4 large ones: longest gap, ms", casty, other, "-streams=5", "-size=65536", "gap")
 	compare("4000 idle streams: memory of each, KiB", casty, other, "-streams=4000", "memory")
+	compare("a full stream of 1 MB elements: memory, MB", casty, other, "-size=1000000", "full")
 }
 
 // compare runs two programs in turn. It prints the median result of the first, and the median ratio.
@@ -171,7 +172,7 @@ func receive(what string) float64 {
 		}
 	})))
 	before := memory()
-	if what == "memory" { // both ends of the streams are in this process, so that both are counted
+	if what == "memory" || what == "full" { // both ends of the streams are in this process, so that both are counted
 		go send(what, node.Address())
 	} else {
 		defer startSender(node.Address())()
@@ -179,9 +180,14 @@ func receive(what string) float64 {
 	if what == "messages" {
 		return rate(&messages)
 	}
+	if what == "full" {
+		fill(node, (<-ready)[0])
+		return (memory() - before) / 1e6
+	}
 	received := subscribe(node, <-ready)
 	switch what {
 	case "memory":
+		time.Sleep(1500 * time.Millisecond) // until each stream has had a heartbeat
 		return (memory() - before) / float64(len(received)) / 1024
 	case "gap":
 		return longestGap(&received[len(received)-1]).Seconds() * 1000
@@ -214,6 +220,14 @@ func subscribe(node *casty.System, producers []producerRef) []atomic.Int64 {
 	return received
 }
 
+// fill subscribes to a stream without reading it, and waits until its window is full and acknowledged. The
+// sender's elements share one payload, so only the consumer's copies count.
+func fill(node *casty.System, producer producerRef) {
+	consumer := must(casty.Spawn(node, "consumer", casty.StreamConsumer(producer)))
+	must(casty.GetSource(context.Background(), node, consumer))
+	time.Sleep(2500 * time.Millisecond)
+}
+
 // longestGap returns the longest time within two seconds in which a counter did not grow.
 func longestGap(counter *atomic.Int64) (longest time.Duration) {
 	for start := time.Now(); time.Since(start) < 2*time.Second; {
@@ -225,13 +239,14 @@ func longestGap(counter *atomic.Int64) (longest time.Duration) {
 	return longest
 }
 
-// slowest returns the smallest counter, as a part of the mean, when that has grown by 3000.
+// slowest returns the smallest counter, as a part of the mean, when that has grown by 3000. It waits
+// for every counter to move, as a few streams can get that far within one time slice of the scheduler.
 func slowest(counters []atomic.Int64) float64 {
 	for i := range counters {
 		counters[i].Store(0)
 	}
 	least, mean := int64(0), 0.0
-	for mean < 3000 {
+	for mean < 3000 || least == 0 {
 		time.Sleep(time.Millisecond)
 		least, mean = counters[0].Load(), 0
 		for i := range counters {

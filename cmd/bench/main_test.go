@@ -14,7 +14,7 @@ func TestMeasurements(t *testing.T) {
 	}
 	for _, args := range [][]string{
 		{"stream"}, {"-gob", "stream"}, {"-window=4", "-size=10", "stream"}, {"-window=200", "messages"}, {"-window=1", "messages"},
-		{"-streams=10", "slowest"}, {"-streams=3", "-size=10", "gap"}, {"-streams=10", "memory"},
+		{"-streams=10", "slowest"}, {"-streams=3", "-size=10", "gap"}, {"-streams=10", "memory"}, {"-size=1000", "full"},
 	} {
 		if result := run([]string{program}, args); !(result > 0) {
 			t.Errorf("%v: %v", args, result)
