@@ -104,7 +104,7 @@ func (p *producer) receive(from name, m message) {
 		p.stopped = cancelled
 	case Unsubscribe:
 		p.acknowledge(m.seq())
-		p.consumer, p.demand = nobody, 0
+		p.consumer = nobody
 	}
 	if p.stopped != open {
 		p.replies[from] = say(StreamClosed)
