@@ -1,4 +1,4 @@
-// Command bench measures how fast casty is. It takes about two minutes:
+// Command bench measures how fast casty is. It takes about a minute and a half:
 //
 //	go run ./cmd/bench
 //
@@ -10,15 +10,23 @@
 //	go1.26.8, linux/amd64, 2 processors, medians of 5
 //
 //	                                                         casty   ratio to gob
-//	elements per millisecond                                  2761   0.68
-//	    with a window of 256                                  1323   0.50
-//	    with a window of 4096                                 2842   0.62
-//	    of 64 KiB, with a window of 64                       7.728   0.76
-//	messages per millisecond, with Tell                      339.9   0.28
-//	    with Ask                                             9.471   0.38
-//	1000 streams: the slowest, as a part of the mean        0.8503
-//	a small stream beside 4 large ones: longest gap, ms      42.89
-//	4000 idle streams: memory of each, KiB                   67.57
+//	elements per millisecond                                  3068   0.65
+//	    with a window of 256                                  1288   0.53
+//	    with a window of 4096                                 3179   0.68
+//	    of 64 KiB, with a window of 64                       7.778   0.68
+//	messages per millisecond, with Tell                      354.7   0.29
+//	    with Ask                                             9.165   0.38
+//	1000 streams: the slowest, as a part of the mean        0.9261
+//	a small stream beside 4 large ones: longest gap, ms      42.49
+//	4000 idle streams: memory of each, KiB                   57.92
+//	a full stream of 1 MB elements: memory, MB               265.4
+//
+// Memory is heap and stacks of both ends, right after a garbage collection. Two thirds of an idle stream are the
+// sink's buffer of 256 elements and two mailboxes of the default size.
+//
+// With a window of 256, each process is idle half of the time. A window's round trip passes through seven
+// goroutines, which must be woken in turn; with gob alone there are two. To close the gap, Put and the loop would
+// have to use the connection themselves, and the protocol would no longer be actor messages.
 //
 // To compare with another version of casty, build this file in its directory:
 //
