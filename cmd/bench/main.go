@@ -247,14 +247,13 @@ func longestGap(counter *atomic.Int64) (longest time.Duration) {
 	return longest
 }
 
-// slowest returns the smallest counter, as a part of the mean, when that has grown by 3000. It waits
-// for every counter to move, as a few streams can get that far within one time slice of the scheduler.
+// slowest returns the smallest counter, as a part of the mean, when they have grown by three million in all.
 func slowest(counters []atomic.Int64) float64 {
 	for i := range counters {
 		counters[i].Store(0)
 	}
 	least, mean := int64(0), 0.0
-	for mean < 3000 || least == 0 {
+	for mean*float64(len(counters)) < 3e6 {
 		time.Sleep(time.Millisecond)
 		least, mean = counters[0].Load(), 0
 		for i := range counters {
