@@ -10,23 +10,25 @@
 //	go1.26.8, linux/amd64, 2 processors, medians of 5
 //
 //	                                                         casty   ratio to gob
-//	elements per millisecond                                  3068   0.65
-//	    with a window of 256                                  1288   0.53
-//	    with a window of 4096                                 3179   0.68
-//	    of 64 KiB, with a window of 64                       7.778   0.68
-//	messages per millisecond, with Tell                      354.7   0.29
-//	    with Ask                                             9.165   0.38
-//	1000 streams: the slowest, as a part of the mean        0.9261
-//	a small stream beside 4 large ones: longest gap, ms      42.49
-//	4000 idle streams: memory of each, KiB                   57.92
+//	elements per millisecond                                  2360   0.71
+//	    with a window of 256                                  1114   0.62
+//	    with a window of 4096                                 2413   0.71
+//	    of 64 KiB, with a window of 64                       6.951   0.81
+//	messages per millisecond, with Tell                      267.7   0.32
+//	    with Ask                                             8.741   0.34
+//	1000 streams: the slowest, as a part of the mean        0.8516
+//	a small stream beside 4 large ones: longest gap, ms      42.98
+//	4000 idle streams: memory of each, KiB                   51.29
 //	a full stream of 1 MB elements: memory, MB               265.4
 //
-// Memory is heap and stacks of both ends, right after a garbage collection. Two thirds of an idle stream are the
-// sink's buffer of 256 elements and two mailboxes of the default size.
+// Memory is heap and stacks of both ends, right after a garbage collection. More than half of an idle stream is the
+// sink's buffer of 256 elements and the two mailboxes.
 //
 // With a window of 256, each process is idle half of the time. A window's round trip passes through seven
 // goroutines, which must be woken in turn; with gob alone there are two. To close the gap, Put and the loop would
-// have to use the connection themselves, and the protocol would no longer be actor messages.
+// have to use the connection themselves, and the protocol would no longer be actor messages. Large elements are
+// copied more often than with gob alone: into the outbox, and into a frame. Encoding straight to the connection
+// would save that, but then Tell could block.
 //
 // To compare with another version of casty, build this file in its directory:
 //
