@@ -10,16 +10,16 @@
 //	go1.26.8, linux/amd64, 2 processors, medians of 5
 //
 //	                                                         casty   ratio to gob
-//	elements per millisecond                                  2360   0.71
-//	    with a window of 256                                  1114   0.62
-//	    with a window of 4096                                 2413   0.71
-//	    of 64 KiB, with a window of 64                       6.951   0.81
-//	messages per millisecond, with Tell                      267.7   0.32
-//	    with Ask                                             8.741   0.34
-//	1000 streams: the slowest, as a part of the mean        0.8516
-//	a small stream beside 4 large ones: longest gap, ms      42.98
-//	4000 idle streams: memory of each, KiB                   51.29
-//	a full stream of 1 MB elements: memory, MB               265.4
+//	elements per millisecond                                  3096   0.67
+//	    with a window of 256                                  1332   0.55
+//	    with a window of 4096                                 3271   0.72
+//	    of 64 KiB, with a window of 64                       7.747   0.79
+//	messages per millisecond, with Tell                        359   0.29
+//	    with Ask                                             9.211   0.37
+//	1000 streams: the slowest, as a part of the mean        0.8509
+//	a small stream beside 4 large ones: longest gap, ms       43.1
+//	4000 idle streams: memory of each, KiB                   50.71
+//	a full stream of 1 MB elements: memory, MB               265.5
 //
 // Memory is heap and stacks of both ends, right after a garbage collection. More than half of an idle stream is the
 // sink's buffer of 256 elements and the two mailboxes.
