@@ -11,11 +11,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"casty"
 	"casty/cmd/simnet"
+	"casty/cmd/simtest"
 )
 
 func readme(t *testing.T) string {
@@ -64,7 +64,7 @@ func TestREADMEPicture(t *testing.T) {
 	picture, _, _ = strings.Cut(picture, "\n## ")
 	shown := regexp.MustCompile(`\w+\{.*?\}`).FindAllString(picture, -1)
 	var sent []string
-	synctest.Test(t, func(t *testing.T) { sent = lossyStream(t) })
+	simtest.InBubble(t, func(t *testing.T) { sent = lossyStream(t) })
 	sent = sent[:min(len(sent), len(shown))] // the picture ends when everything has arrived
 	if len(shown) == 0 || !slices.Equal(sent, shown) {
 		t.Errorf("the README shows\n%s\nbut the stream sends\n%s", strings.Join(shown, "\n"), strings.Join(sent, "\n"))

@@ -13,13 +13,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"casty/cmd/simtest"
 )
 
 // simulate runs a lab in simulated time. The test fails if a goroutine is left at the end.
 func simulate(t *testing.T, f func(t *testing.T, l *lab)) {
-	synctest.Test(t, func(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		l := &lab{ctx: ctx}
 		defer l.running.Wait()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"casty"
+	"casty/cmd/simtest"
 )
 
 // These tests run the real producer and the real consumer beside those of the model. Both are told the same, at
@@ -36,7 +37,7 @@ type walk struct {
 
 func everyWalk(t *testing.T, do func(w *walk)) {
 	for seed := range uint64(500) {
-		synctest.Test(t, func(t *testing.T) {
+		simtest.InBubble(t, func(t *testing.T) {
 			w := &walk{T: t, Rand: rand.New(rand.NewPCG(seed, 0))}
 			end, window, ackLate, bug = w.upTo(5), 1+w.upTo(4), w.IntN(2) == 0, ""
 			w.system = casty.NewSystem(casty.Config{Heartbeat: heartbeat, Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})

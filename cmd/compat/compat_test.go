@@ -1,0 +1,125 @@
+// Programs that were written for earlier versions must still compile and work. This one uses every
+// function, option and error, as they were.
+package compat_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"log/slog"
+	"net"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"casty"
+)
+
+func TestEarlierPrograms(t *testing.T) {
+	type job struct {
+		ID      int
+		ReplyTo casty.ActorRef[string]
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	quiet, listener := slog.New(slog.DiscardHandler), must(net.Listen("tcp", "127.0.0.1:0"))
+	var node *casty.System = must(casty.StartNode(casty.Config{Name: "earlier", Address: listener.Addr().String(), Listener: listener,
+		Seeds: nil, TLS: nil, Logger: quiet, Heartbeat: time.Second, Mailbox: 512, MaxMessage: 1 << 20}))
+	defer node.Close()
+	client := must(casty.Connect(ctx, casty.Config{Name: "earlier", Seeds: []string{node.Address()}, Logger: quiet,
+		Dial: func(ctx context.Context, address string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", address)
+		}}))
+	defer client.Close()
+
+	var behavior casty.Behavior[job] = func(self *casty.Actor[job]) {
+		var host casty.Host = self
+		var place casty.Place = host
+		var _ casty.ActorRef[job] = self.Ref()
+		var _ context.Context = self.Context()
+		var _ iter.Seq[job] = self.Messages()
+		for {
+			select {
+			case j := <-self.Mailbox():
+				j.ReplyTo.Tell(place, fmt.Sprint("job ", j.ID))
+			case <-self.Done():
+				return
+			}
+		}
+	}
+	var key casty.ServiceKey[job] = casty.NewServiceKey[job]("jobs")
+	worker := must(casty.Spawn(node, "worker", casty.Discoverable(key, behavior)))
+	check(casty.Register(node, key, worker))
+	check(casty.WaitForMembers(ctx, client, 1))
+	wantEqual(t, casty.Members(client), []string{node.Address()})
+	var instance casty.ServiceInstance[job]
+	for listing := range casty.Listings(ctx, client, key) {
+		if len(listing.Instances) > 0 && listing.Key == key {
+			instance = listing.Instances[0]
+			break
+		}
+	}
+	wantEqual(t, instance, casty.ServiceInstance[job]{Ref: worker, Node: node.Address()})
+	wantEqual(t, casty.Lookup(client, key), casty.Listing[job]{Key: key, Instances: []casty.ServiceInstance[job]{instance}})
+	wantEqual(t, must(casty.Ask(ctx, client, instance.Ref, func(replyTo casty.ActorRef[string]) job { return job{7, replyTo} })), "job 7")
+
+	var address casty.Address = must(casty.ParseAddress(worker.Address().URI()))
+	wantEqual(t, address, casty.Address{System: "earlier", Host: node.Address(), Name: "worker", Incarnation: address.Incarnation})
+	wantEqual(t, address.String(), worker.String())
+	var decoded casty.ActorRef[job]
+	check(decoded.GobDecode(must(worker.GobEncode())))
+	wantEqual(t, decoded, worker)
+	casty.Deregister(node, key, worker)
+	gone := worker.Watch(ctx, client)
+	casty.Stop(node, worker)
+	wantEqual(t, errors.Is(<-gone, casty.ErrStopped), true)
+
+	var producer casty.ActorRef[casty.StreamProducerMsg[int]] = must(casty.Spawn(node, "producer", casty.StreamProducer[int](8)))
+	options := []casty.StreamOption{casty.Window(16), casty.IdleTimeout(time.Minute), casty.PeerTimeout(time.Minute)}
+	var consumer casty.ActorRef[casty.StreamConsumerMsg[int]] = must(casty.Spawn(client, "consumer", casty.StreamConsumer(producer, options...)))
+	var sink *casty.SinkRef[int] = must(casty.GetSink(ctx, node, producer))
+	var source *casty.SourceRef[int] = must(casty.GetSource(ctx, client, consumer))
+	failed := make(chan error, 1)
+	go func() {
+		for n := range 100 {
+			sink.Put(ctx, n)
+		}
+		failed <- sink.Fail(ctx, errors.New("out of numbers"))
+	}()
+	sum := 0
+	for n, err := range source.All(ctx) {
+		if sum += n; err != nil && !strings.Contains(err.Error(), "out of numbers") {
+			t.Error(err)
+		}
+	}
+	wantEqual(t, sum, 4950)
+	check(<-failed)
+	wantEqual(t, errors.Is(sink.Put(ctx, 1), casty.ErrCompleted), true)
+	wantEqual(t, node.DeadLetters(), 0)
+
+	var _ = []error{casty.ErrStopped, casty.ErrUnreachable, casty.ErrMailboxFull, casty.ErrWrongType, casty.ErrUnsendable, casty.ErrClosed,
+		casty.ErrNotLocal, casty.ErrCompleted, casty.ErrCancelled, casty.ErrAlreadySubscribed, casty.ErrCannotResume, casty.ErrIdle}
+	// The log shows these messages to programs that read it.
+	var _ = []casty.StreamProducerMsg[int]{casty.Subscribe[int]{Consumer: consumer, From: 0},
+		casty.StreamDemand[int]{Consumer: consumer, Received: 1, Demand: 2}, casty.StreamFinished[int]{Consumer: consumer},
+		casty.StreamCancel[int]{Consumer: consumer}, casty.Unsubscribe[int]{Consumer: consumer, Received: 1}}
+	var _ = []casty.StreamConsumerMsg[int]{casty.Subscribed[int]{Seq: 0}, casty.StreamElement[int]{Seq: 0, Elements: []int{1}},
+		casty.StreamCompleted[int]{Seq: 1}, casty.StreamFailed[int]{Seq: 1, Reason: ""}, casty.StreamClosed[int]{}, casty.StreamRefused[int]{Reason: ""}}
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func must[T any](value T, err error) T { check(err); return value }
+
+func wantEqual[T any](t *testing.T, got, want T) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Fatalf("got %+v, want %+v", got, want)
+	}
+}
