@@ -170,7 +170,7 @@ func (w *producerWalk) compare() {
 	p := &w.model
 	for x, m := range p.replies {
 		if m != nothing && w.consumers[x].gone {
-			p.handleFailure(name(x)) // the message comes back
+			p.noteFailure(name(x)) // the message comes back
 		} else if m != nothing {
 			w.want[x] = append(w.want[x], m)
 		}
@@ -183,7 +183,7 @@ func (w *producerWalk) compare() {
 		}
 		w.want[p.consumer] = append(w.want[p.consumer], m)
 		if w.consumers[p.consumer].gone {
-			p.handleFailure(p.consumer)
+			p.noteFailure(p.consumer)
 		}
 	}
 	for x, c := range w.consumers {

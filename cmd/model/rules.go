@@ -97,7 +97,7 @@ func (p *producer) receive(from name, m message) {
 		p.acknowledge(m.seq())
 		p.demand = max(p.demand, m.demand())
 		p.take()
-		p.refuseCandidate()
+		p.refuseSecond()
 	case StreamFinished:
 		p.stopped = completed
 	case StreamCancel:
@@ -149,7 +149,7 @@ func (p *producer) admit(c name, m message) bool {
 }
 
 // When the consumer demands elements, it is alive and keeps its place. So the one that waits is refused.
-func (p *producer) refuseCandidate() {
+func (p *producer) refuseSecond() {
 	if p.waiting != nobody && bug != "polite" {
 		p.replies[p.waiting], p.waiting = say(StreamRefused), nobody
 	}
@@ -169,7 +169,7 @@ func (p *producer) heartbeat() {
 
 // A message to a consumer that has stopped comes back to the producer. Then another can take its place. Its last
 // message may still arrive, and counts.
-func (p *producer) handleFailure(to name) {
+func (p *producer) noteFailure(to name) {
 	if to == p.consumer && bug != "loyal" {
 		p.silent = true
 	}

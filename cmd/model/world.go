@@ -289,7 +289,7 @@ func (t *step) receive(age int) bool {
 		}
 	case t.at == atConsumer && !world.silent:
 		t.at, t.what = atProducer, "a message to X comes back"
-		p.handleFailure(x)
+		p.noteFailure(x)
 	case t.at == atProducer && c.phase == running:
 		t.at, t.what = atConsumer, "its message comes back"
 		c.handleFailure()
