@@ -97,7 +97,7 @@ func (p *producer) receive(from name, m message) {
 		p.acknowledge(m.seq())
 		p.demand = max(p.demand, m.demand())
 		p.take()
-		p.refuseSecond()
+		p.refuseRival()
 	case StreamFinished:
 		p.stopped = completed
 	case StreamCancel:
@@ -149,7 +149,7 @@ func (p *producer) admit(c name, m message) bool {
 }
 
 // When the consumer demands elements, it is alive and keeps its place. So the one that waits is refused.
-func (p *producer) refuseSecond() {
+func (p *producer) refuseRival() {
 	if p.waiting != nobody && bug != "polite" {
 		p.replies[p.waiting], p.waiting = say(StreamRefused), nobody
 	}
