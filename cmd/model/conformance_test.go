@@ -40,9 +40,10 @@ func everyWalk(t *testing.T, do func(w *walk)) {
 		simtest.InBubble(t, func(t *testing.T) {
 			w := &walk{T: t, Rand: rand.New(rand.NewPCG(seed, 0))}
 			end, window, ackLate, bug = w.upTo(5), 1+w.upTo(4), w.IntN(2) == 0, ""
+			keepOpen = ackLate && w.IntN(2) == 0
 			w.system = casty.NewSystem(casty.Config{Heartbeat: heartbeat, Logger: slog.New(slog.NewTextHandler(io.Discard, nil))})
 			defer w.system.Close()
-			w.Logf("seed %d: %d elements, window %d, AckLate %v", seed, end, window, ackLate)
+			w.Logf("seed %d: %d elements, window %d, AckLate %v, KeepOpen %v", seed, end, window, ackLate, keepOpen)
 			do(w)
 		})
 		if t.Failed() {
@@ -256,7 +257,9 @@ func TestConsumerFollowsTheRules(t *testing.T) {
 	everyWalk(t, func(base *walk) {
 		w := &consumerWalk{walk: base, producer: play[toProducer](base, "producer"), proceed: make(chan struct{}), ended: make(chan error, 1)}
 		options := []casty.StreamOption{casty.Window(int(window)), casty.PeerTimeout(time.Hour)}
-		if ackLate {
+		if keepOpen {
+			options = append(options, casty.KeepOpen())
+		} else if ackLate {
 			options = append(options, casty.AckLate())
 		}
 		w.ref, _ = casty.Spawn(w.system, "consumer", casty.StreamConsumer(w.producer.ref, options...))
@@ -361,6 +364,8 @@ func (w *consumerWalk) compare() {
 			said = say(StreamFinished)
 		case casty.StreamCancel[int]:
 			said = say(StreamCancel)
+		case casty.Unsubscribe[int]:
+			said = say(Unsubscribe, position(m.Received))
 		}
 	}
 	if said != want {
@@ -382,6 +387,12 @@ func (w *consumerWalk) checkEnd() {
 		}
 	}
 	if c.left {
+		return
+	}
+	if keepOpen && errors.Is(err, casty.ErrAlreadySubscribed) { // the rest belongs to another consumer
+		if last := len(w.handed) - 1; last >= 0 && w.handed[last] > int(c.consumed) {
+			w.Fatalf("the loop is handed %v, but was refused at %d", w.handed, c.consumed)
+		}
 		return
 	}
 	if (err == nil) != c.ended {

@@ -13,12 +13,14 @@
 //
 //	go run ./cmd/model
 //	go run ./cmd/model -acklate -n 1
+//	go run ./cmd/model -keepopen -n 1
 //	go run ./cmd/model -bug gap
 //
 // The tests compare the rules with the real producer and consumer, so they fail if only one of them changes.
 //
 // The model leaves out what the rules do not depend on: batches of several elements, windows that grow,
-// elements that cannot be encoded, and a producer that stops before the end of the stream.
+// elements that cannot be encoded, and a producer that stops before the end of the stream. A consumer that is
+// stopped, or whose loop panics with AckLate, sends the same Unsubscribe as one that leaves with KeepOpen.
 package main
 
 import (
@@ -102,6 +104,7 @@ func define(limit *int) *flag.FlagSet {
 	number(&world.again, "again", 0, 0, 100, "`consumers` that come when others are gone")
 	set.BoolVar(&world.cancels, "cancels", false, "loops may end early")
 	set.BoolVar(&ackLate, "acklate", false, "consumers use AckLate; implies -slow")
+	set.BoolVar(&keepOpen, "keepopen", false, "consumers use KeepOpen; implies -acklate and -cancels")
 	set.BoolVar(&world.silent, "silent", false, "no message comes back from a consumer that is gone")
 	set.BoolVar(&world.slow, "slow", false, "programs take their time to put and to finish")
 	set.BoolVar(&world.repeats, "repeats", false, "heartbeats also while messages are on their way")
@@ -124,6 +127,7 @@ func parse(args []string) (limit int, err error) {
 	if err == nil && set.NArg() > 0 {
 		err = fmt.Errorf("unknown argument %q", set.Arg(0))
 	}
+	ackLate, world.cancels = ackLate || keepOpen, world.cancels || keepOpen
 	world.slow = world.slow || ackLate // otherwise a loop finishes with an element when it arrives
 	return limit, err
 }

@@ -23,6 +23,8 @@ func TestPropertiesHold(t *testing.T) {
 		"-n 1 -losses 0 -twice",
 		"-n 1 -losses 0 -silent -again 1",
 		"-n 1 -losses 0 -acklate",
+		"-n 2 -keepopen -losses 0 -cuts 0 -crashes 0",
+		"-n 1 -keepopen -consumers 1 -again 1",
 		"-consumers 1 -n 3 -w 2 -slow -cuts 0 -crashes 0",
 		"-consumers 1 -n 1 -repeats -cancels",
 	} {
@@ -78,7 +80,8 @@ func TestCommand(t *testing.T) {
 
 // What has not been checked does not hold.
 func TestOnlyWhatIsCheckedHolds(t *testing.T) {
-	for flags, want := range map[string]string{"-twice": "unacknowledged at the change", "-cancels": "can cancel", "-acklate": "has finished with it"} {
+	for flags, want := range map[string]string{"-twice": "unacknowledged at the change", "-cancels": "can cancel", "-acklate": "has finished with it",
+		"-keepopen": "nothing is done twice"} {
 		for _, args := range []string{"", flags} {
 			var out, log strings.Builder
 			run(t.Context(), strings.Fields("-consumers 1 -n 0 -losses 0 "+args), &out, &log)

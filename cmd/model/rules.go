@@ -14,22 +14,23 @@ const (
 	StreamDemand   // {Received, Demand}: I have everything before Received; you may send everything before Demand
 	StreamFinished // I have every element, and the end
 	StreamCancel   // I want no more
-	Unsubscribe    // {Received}: I have everything before Received, and have been stopped; another can go on
+	Unsubscribe    // {Received}: I have everything before Received, and leave; another can go on
 
 	// From the producer to the consumer.
 	Subscribed      // {Seq}: you get everything from position Seq on
 	StreamElement   // {Seq, 1}: the element at Seq; {Seq, 0}: no element, but you should have all before Seq
 	StreamCompleted // {Seq}: these were all, everything before Seq
-	StreamClosed    // I know that you are done, and stop
+	StreamClosed    // I know that you are done
 	StreamRefused   // I send you nothing more
 )
 
 // The stream that the model is about. The flags set these.
 var (
-	end     position // how many elements the stream has
-	window  position // how many elements can wait in a consumer
-	ackLate bool     // consumers use AckLate
-	bug     string   // the planted mistake; see mistakes.go
+	end      position // how many elements the stream has
+	window   position // how many elements can wait in a consumer
+	ackLate  bool     // consumers use AckLate
+	keepOpen bool     // consumers use KeepOpen
+	bug      string   // the planted mistake; see mistakes.go
 )
 
 // ---- The producer
@@ -82,6 +83,7 @@ func (p *producer) next() message {
 }
 
 // The producer obeys only the consumer that it serves. It stops when that has everything, or wants no more.
+// If the consumer only leaves, the producer waits for the next.
 func (p *producer) receive(from name, m message) {
 	if from != p.consumer && !p.admit(from, m) {
 		if !(m.kind() == StreamDemand && bug == "stranger" || m.kind() == StreamCancel && bug == "anycancel") {
@@ -106,7 +108,7 @@ func (p *producer) receive(from name, m message) {
 		p.acknowledge(m.seq())
 		p.consumer = nobody
 	}
-	if p.stopped != open {
+	if p.stopped != open || m.kind() == Unsubscribe {
 		p.replies[from] = say(StreamClosed)
 	}
 }
@@ -188,10 +190,12 @@ type consumer struct {
 	said message
 }
 
-// The consumer reports how far it is. It subscribes until the producer has accepted it, and cancels when its
-// loop has ended before the stream.
+// The consumer reports how far it is. It subscribes until the producer has accepted it. When its loop has ended
+// before the stream, it cancels the stream or, with KeepOpen, leaves the rest to the next consumer.
 func (c *consumer) report() {
 	switch {
+	case c.left && keepOpen:
+		c.said = say(Unsubscribe, c.acknowledged())
 	case c.left:
 		c.said = say(StreamCancel)
 	case c.ended && c.acknowledged() == c.received:
@@ -262,7 +266,7 @@ func (c *consumer) consume() {
 	}
 }
 
-// A loop that ends before the stream cancels it.
+// When a loop ends before the stream, the consumer reports that at once.
 func (c *consumer) leave() {
 	c.left = true
 	c.report()

@@ -69,10 +69,11 @@ const (
 
 // A state is small and has no pointers, because the model compares many of them.
 type state struct {
-	producer  producer
-	consumers [2]consumer
-	links     [2][2]link // of A and B, to each side
-	spent     faults
+	producer   producer
+	consumers  [2]consumer
+	links      [2][2]link // of A and B, to each side
+	spent      faults
+	handedOver bool // a consumer has left with KeepOpen
 
 	// Only the checks use these. A set of positions has a bit for each, and one after the last for the end.
 	demanded [2]position // nothing from this position on has been demanded by the consumer
@@ -211,6 +212,7 @@ var moves = []move{
 		c := &t.consumers[t.x]
 		possible := world.cancels && c.phase == running && !c.left && !c.hasConsumedAll()
 		c.leave()
+		t.handedOver = keepOpen
 		return possible
 	}},
 	{atConsumer, "is killed", true, func(t *step) bool {
@@ -263,6 +265,8 @@ func (t *step) consume() bool {
 	if c.phase != running || c.left || c.consumed == c.received {
 		return false
 	}
+	tookOver := t.spent.cuts > 0 || t.spent.crashes > 0 || world.cuts == unlimited
+	t.check(!keepOpen || tookOver || !has(t.done[1-t.x], c.consumed), "once", "both finish with position %d", c.consumed)
 	t.done[t.x] |= 1 << c.consumed
 	c.consume()
 	t.noteFinished()
@@ -279,6 +283,7 @@ func (t *step) receive(age int) bool {
 		p.receive(x, t.heard)
 		t.checkForgotten(p0.acked)
 		t.check(p.stopped != cancelled || p0.consumer == x, "cancel", "%v cancels, but is not served", x)
+		t.check(p.stopped != cancelled || !keepOpen, "open", "%v cancels the stream", x)
 		if p.consumer != p0.consumer {
 			t.twice |= t.sent >> p.acked << p.acked
 		}
@@ -337,10 +342,10 @@ func (t *step) finish() {
 }
 
 // final reports whether everything has come to an end. A producer may wait for another consumer only if there
-// was none, if one has been killed, or if one has left before it demanded anything.
+// was none, if one has been killed, or if one has left with KeepOpen, or before it demanded anything.
 func (s *state) final() bool {
 	a, b, p := s.consumers[A].phase, s.consumers[B].phase, &s.producer
-	mayWait := a == absent || s.spent.crashes > 0 || world.cancels && p.demand == 0
+	mayWait := a == absent || s.spent.crashes > 0 || world.cancels && p.demand == 0 || s.handedOver
 	return a != running && b != running && (p.stopped != open || mayWait)
 }
 
@@ -356,7 +361,9 @@ var properties = []struct {
 	{"kept", "nothing is forgotten before the loop has finished with it", func() bool { return ackLate }},
 	{"complete", "the producer completes only when its consumer has everything", nil},
 	{"refusal", "a consumer that never had a rival is not refused", nil},
-	{"cancel", "only the consumer that is served can cancel", func() bool { return world.cancels }},
+	{"cancel", "only the consumer that is served can cancel", func() bool { return world.cancels && !keepOpen }},
+	{"open", "a loop that ends early does not cancel the stream", func() bool { return keepOpen }},
+	{"once", "nothing is done twice, unless a consumer is silent or killed", func() bool { return keepOpen }},
 	{"twice", "both get an element only if it was unacknowledged at the change", func() bool { return world.twice }},
 	{"stuck", "without further faults, the stream can end on both sides", nil},
 }

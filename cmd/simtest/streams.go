@@ -47,6 +47,14 @@ func PutAll(t testing.TB, sink *casty.SinkRef[int], n int) (result <-chan error)
 	return done
 }
 
+// NewSource spawns a consumer, and returns its source.
+func NewSource[E any](t testing.TB, in *casty.System, name string, producer ProducerRef[E], options ...casty.StreamOption) *casty.SourceRef[E] {
+	t.Helper()
+	source, err := casty.GetSource(t.Context(), in, Spawn(t, in, name, casty.StreamConsumer(producer, options...)))
+	NoError(t, err)
+	return source
+}
+
 // A Reader is a consumer and the loop over its source, which the test runs step by step.
 type Reader[E comparable] struct {
 	t        testing.TB
