@@ -28,14 +28,11 @@ func writeCertificates(dir string, names []string, out *console) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	caFile, caKeyFile := certificateFiles(dir, "ca")
-	ca, err := tls.LoadX509KeyPair(caFile, caKeyFile)
-	if errors.Is(err, os.ErrNotExist) {
-		ca, err = issue(dir, "ca", ca)
-	}
+	ca, err := authority(dir)
 	if err != nil {
 		return err
 	}
+	caFile, _ := certificateFiles(dir, "ca")
 	for _, name := range names {
 		if _, err := issue(dir, name, ca); err != nil {
 			return err
@@ -48,6 +45,42 @@ func writeCertificates(dir string, names []string, out *console) error {
 
 func certificateFiles(dir, name string) (certificate, key string) {
 	return filepath.Join(dir, name+".pem"), filepath.Join(dir, name+"-key.pem")
+}
+
+// authority returns the authority in dir. If neither of its files exists, it creates one.
+func authority(dir string) (tls.Certificate, error) {
+	file, keyFile := certificateFiles(dir, "ca")
+	if missing(file) && missing(keyFile) {
+		return issue(dir, "ca", tls.Certificate{})
+	}
+	ca, err := tls.LoadX509KeyPair(file, keyFile)
+	if err == nil {
+		err = checkAuthority(ca.Leaf)
+	}
+	if err != nil {
+		return ca, fmt.Errorf("cannot use the authority in %s: %w\n"+
+			"For a new authority, run this command with another -dir, and with the -names of\n"+
+			"all processes: old and new certificates do not work together", dir, err)
+	}
+	return ca, nil
+}
+
+func missing(file string) bool {
+	_, err := os.Stat(file)
+	return errors.Is(err, os.ErrNotExist)
+}
+
+// checkAuthority returns an error if peers would refuse what an authority signs now.
+func checkAuthority(ca *x509.Certificate) error {
+	switch now := time.Now(); {
+	case now.After(ca.NotAfter):
+		return fmt.Errorf("it expired at %v", ca.NotAfter)
+	case now.Before(ca.NotBefore):
+		return fmt.Errorf("it is not valid before %v: check this machine's clock", ca.NotBefore)
+	case ca.Version >= 3 && !ca.IsCA, ca.KeyUsage != 0 && ca.KeyUsage&x509.KeyUsageCertSign == 0:
+		return errors.New("it is not allowed to sign certificates")
+	}
+	return nil
 }
 
 // issue writes a certificate and its private key. The certificate is valid for a year, but no
