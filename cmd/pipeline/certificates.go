@@ -7,7 +7,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"math/big"
@@ -53,7 +52,7 @@ func authority(dir string) (tls.Certificate, error) {
 	if missing(file) && missing(keyFile) {
 		return issue(dir, "ca", tls.Certificate{})
 	}
-	ca, err := tls.LoadX509KeyPair(file, keyFile)
+	ca, err := readKeyPair(file, keyFile)
 	if err == nil {
 		err = checkAuthority(ca.Leaf)
 	}
@@ -124,19 +123,7 @@ func issue(dir, name string, ca tls.Certificate) (issued tls.Certificate, err er
 	if err := writePEM(keyFile, "PRIVATE KEY", keyDER); err != nil {
 		return issued, err
 	}
-	return tls.LoadX509KeyPair(file, keyFile)
-}
-
-// writePEM writes a new file.
-func writePEM(name, kind string, der []byte) error {
-	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("%s already exists: use it, or delete it to get a new one", name)
-	}
-	if err != nil {
-		return err
-	}
-	return errors.Join(pem.Encode(file, &pem.Block{Type: kind, Bytes: der}), file.Close())
+	return readKeyPair(file, keyFile)
 }
 
 // tlsFiles are the values of the -tls flags.
@@ -150,11 +137,11 @@ func (f tlsFiles) config() (*tls.Config, error) {
 	if f.cert == "" || f.key == "" || f.ca == "" {
 		return nil, errors.New("want all three of -tls-cert, -tls-key and -tls-ca, or none")
 	}
-	pair, err := tls.LoadX509KeyPair(f.cert, f.key)
+	pair, err := readKeyPair(f.cert, f.key)
 	if err != nil {
 		return nil, fmt.Errorf("-tls-cert %s, -tls-key %s: %w", f.cert, f.key, err)
 	}
-	text, err := os.ReadFile(f.ca)
+	text, err := readPEM(f.ca)
 	if err != nil {
 		return nil, fmt.Errorf("-tls-ca: %w", err)
 	}
