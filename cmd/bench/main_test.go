@@ -8,7 +8,7 @@ import (
 
 // Each measurement that the report needs has a result.
 func TestMeasurements(t *testing.T) {
-	program := filepath.Join(t.TempDir(), "bench")
+	program := filepath.Join(t.TempDir(), "bench.exe") // Windows needs the extension
 	if out, err := exec.Command("go", "build", "-o", program).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -14,7 +14,7 @@ import (
 
 func build(t *testing.T) (binary string) {
 	t.Helper()
-	binary = filepath.Join(t.TempDir(), "hello")
+	binary = filepath.Join(t.TempDir(), "hello.exe") // Windows needs the extension
 	if out, err := exec.Command("go", "build", "-o", binary, ".").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
