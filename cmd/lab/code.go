@@ -5,8 +5,6 @@ import (
 	"go/parser"
 	"go/token"
 	"os"
-	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 )
@@ -25,10 +23,13 @@ type excerpt struct {
 	Argument            bool // the T[E]{...} is passed to a function that sends it at once
 }
 
-// streamFile returns where stream.go was when this program was compiled.
-func streamFile() string {
-	_, thisFile, _, _ := runtime.Caller(0)
-	return filepath.Join(filepath.Dir(thisFile), "..", "..", "stream.go")
+// streamCode returns the code in stream.go that belongs to each type of message.
+func streamCode() (map[string]*messageCode, error) {
+	path, err := streamFile()
+	if err != nil {
+		return nil, err
+	}
+	return readCode(path)
 }
 
 // readCode returns the code that belongs to each type of message, by the type's name.

@@ -5,13 +5,14 @@
 // The stream, its producer and its consumers are real. They run in this process, and talk over a
 // simulated network, which can be slow or fail. The page shows the messages of the stream, and the
 // code of the package that sends and receives them. It learns of the messages from the package's
-// debug log.
+// debug log. A lab that was built with -trimpath finds the code only if it runs in the checkout.
 //
 //	run.go        one stream, with the goroutines that use it
 //	watch.go      collects what the page shows
 //	controls.go   the buttons
 //	scenarios.go  runs in which something happens by itself
 //	code.go       finds the code that belongs to a message
+//	source.go     finds the package's source
 //	page.html     the page
 package main
 
@@ -36,6 +37,9 @@ func main() {
 	if flag.NArg() > 0 {
 		fmt.Fprintf(os.Stderr, "lab: unknown argument %q; see -h\n", flag.Arg(0))
 		os.Exit(2)
+	}
+	if _, err := streamCode(); err != nil {
+		fmt.Fprintln(os.Stderr, "lab: the page will show no code:", err)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -76,7 +80,7 @@ var page = template.Must(template.New("page").Parse(pageSource))
 func (l *lab) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
-		code, err := readCode(streamFile())
+		code, err := streamCode()
 		page.Execute(w, map[string]any{"Controls": controls, "Scenarios": scenarios, "Code": code, "CodeError": fmt.Sprint(err)})
 	})
 	mux.HandleFunc("GET /events", l.events)

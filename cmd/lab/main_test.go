@@ -252,11 +252,11 @@ func toJSON(v any) string {
 // Every message that a producer and a consumer exchange has a rule, a sender and a receiver. They are
 // the exported types with a method that makes them messages: sender or consumerMsg.
 func TestEveryMessageHasItsCode(t *testing.T) {
-	source, err := os.ReadFile(streamFile())
+	source, err := os.ReadFile("../../stream.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	code, err := readCode(streamFile())
+	code, err := streamCode()
 	if err != nil {
 		t.Fatal(err)
 	}
