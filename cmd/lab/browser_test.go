@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -84,7 +85,7 @@ func startBrowser(t *testing.T) *browser {
 func (b *browser) open(t *testing.T, address string, width, height int, scheme string) {
 	t.Helper()
 	b.t, b.errors = t, nil
-	b.call("Emulation.setDeviceMetricsOverride", is{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil)
+	b.resize(width, height)
 	b.call("Emulation.setEmulatedMedia", is{"features": []is{{"name": "prefers-color-scheme", "value": scheme}}}, nil)
 	b.call("Page.navigate", is{"url": address}, nil)
 	t.Cleanup(func() {
@@ -94,6 +95,11 @@ func (b *browser) open(t *testing.T, address string, width, height int, scheme s
 		}
 	})
 	b.until("the page shows a stream", "document.querySelectorAll('#messages li').length > 0")
+}
+
+func (b *browser) resize(width, height int) {
+	b.t.Helper()
+	b.call("Emulation.setDeviceMetricsOverride", is{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil)
 }
 
 type is map[string]any
@@ -170,6 +176,7 @@ func (b *browser) screenshot(name string) {
 	b.t.Helper()
 	var picture struct{ Data string }
 	if folder := os.Getenv("PICTURES"); folder != "" {
+		b.value("document.getAnimations().forEach(a => a.finish())") // so that nothing is on its way
 		b.call("Page.captureScreenshot", nil, &picture)
 		image, _ := base64.StdEncoding.DecodeString(picture.Data)
 		if err := os.WriteFile(filepath.Join(folder, name+".png"), image, 0o644); err != nil {
@@ -241,9 +248,47 @@ func TestInBrowser(t *testing.T) {
 					t.Errorf("the page contains %q: %s", wrong, text)
 				}
 			}
+			testLabels(t, b, s.Name, r.updates)
 		})
 	}
 	t.Run("buttons", func(t *testing.T) { testButtons(t, b) })
+}
+
+// cutLabels is a function that shows each of some updates, and returns the labels that were cut off.
+// It looks when things begin to move, and when they have arrived.
+const cutLabels = `(updates => {
+	const cut = new Set(), arrive = () => document.getAnimations().forEach(a => a.finish())
+	const look = selector => {
+		for (const label of document.querySelectorAll(selector)) {
+			const r = label.getBoundingClientRect(), edge = (label.closest('svg') ?? document.body).getBoundingClientRect()
+			if (r.left < edge.left || r.right > edge.right || r.top < edge.top || r.bottom > edge.bottom) cut.add(label.textContent)
+		}
+	}
+	showPath(); arrive()
+	for (const data of updates) {
+		source.onmessage({ data })
+		look('svg text:not(.box text)') // boxes slide in
+		arrive()
+		look('svg text, #counter span')
+		for (const name of document.querySelectorAll('.many li.row > span')) if (name.scrollWidth > name.clientWidth) cut.add(name.textContent)
+	}
+	return [...cut].join('; ')
+})`
+
+// testLabels replays a scenario in a narrow and in a wide window. No label may be cut off.
+func testLabels(t *testing.T, b *browser, scenario string, updates [][]byte) {
+	var texts []string
+	for _, update := range slices.CompactFunc(slices.Clone(updates), bytes.Equal) {
+		texts = append(texts, string(update))
+	}
+	for _, width := range []int{770, 1920} {
+		b.resize(width, 1000)
+		b.value("state.Run = -1") // so that the page begins anew
+		if cut := b.value(cutLabels + "(" + toJSON(texts) + ")"); cut != "" {
+			t.Errorf("in a window of %d pixels, these are cut off: %v", width, cut)
+		}
+		b.screenshot(fmt.Sprint(scenario, "-", width))
+	}
 }
 
 func testButtons(t *testing.T, b *browser) {
@@ -284,6 +329,9 @@ func testButtons(t *testing.T, b *browser) {
 	b.until("the shortcuts are off", "buttons.keys.ariaPressed == 'false' && state.Readers.length == 1")
 	b.value("buttons.another.click()")
 	b.until("the next consumer goes on", "state.Readers.length == 2 && state.Readers[1].Consumed > 12")
+	if b.value("state.Died = state.Again = 100; showCounter(); document.documentElement.scrollWidth > innerWidth") != false {
+		t.Error("a counter that shows everything is cut off")
+	}
 	b.value("state.Lost = 1; showCounter()")
 	if class := b.value("document.querySelector('#counter').className"); class != "broken" {
 		t.Error("a loss is not shown")
