@@ -1,0 +1,61 @@
+// Steps builds a reactive stream over the network, one problem at a time. It uses only the standard library. "The
+// package" in its comments is casty, which does the same with more care.
+//
+//	go run ./cmd/steps      runs all five steps
+//	go run ./cmd/steps 3    runs one
+//
+// Each step sends the alphabet to a slow consumer, and prints what has arrived. Read step1.go to step5.go in order.
+// A few helpers that they share are at the end of main.go.
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+)
+
+var steps = []struct {
+	tries string
+	run   func() (got string, asExpected bool)
+	shows string
+}{
+	{"The producer pushes the alphabet to a slow consumer.", step1,
+		"The mailbox has overflowed. A producer must not send more than the consumer can take."},
+	{"The consumer demands letters by count. In a second run, a fifth of the messages are lost.", step2,
+		"Demand protects the mailbox. But nobody notices a loss, and each loss shrinks the window."},
+}
+
+func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
+
+// run runs the step that args names, or all steps, and returns the exit status.
+func run(args []string, stdout, stderr io.Writer) int {
+	first, last := 1, len(steps)
+	if len(args) > 0 {
+		n, err := strconv.Atoi(args[0])
+		if err != nil || n < first || n > last || len(args) > 1 {
+			fmt.Fprintf(stderr, "steps: got %q; want one number from 1 to %d, or none for all steps\n", args, last)
+			return 2
+		}
+		first, last = n, n
+	}
+	for n := first; n <= last; n++ {
+		step := steps[n-1]
+		fmt.Fprintf(stdout, "Step %d. %s\n", n, step.tries)
+		got, asExpected := step.run()
+		fmt.Fprintf(stdout, "  Arrived: %s\n", got)
+		if !asExpected {
+			fmt.Fprintf(stderr, "steps: this is not the expected result of step %d\n", n)
+			return 1
+		}
+		fmt.Fprintf(stdout, "  %s\n", step.shows)
+	}
+	return 0
+}
+
+// ---- Helpers for the steps
+
+const (
+	alphabet = "abcdefghijklmnopqrstuvwxyz"
+	stuck    = " ... stuck"
+)

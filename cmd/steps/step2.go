@@ -1,0 +1,126 @@
+package main
+
+// Step 2: demand.
+//
+// In step 1, the mailbox overflowed. Only the consumer knows how much it can take, so now it says so. It demands a few
+// letters, and then one more for each that is used. The producer sends nothing else. This is called back pressure.
+//
+// The rest of the program sees only two channels. It puts letters into the sink, and gets them from the source:
+//
+//	putAlphabet → sink → producer ══ messages ══ consumer → source → readSlowly
+//
+// The watchdog w is not part of the protocol. It hands an actor the messages from its mailbox, and ends a run that is
+// stuck.
+
+import (
+	"math/rand/v2"
+	"strings"
+	"time"
+)
+
+const window = 4 // how many letters the consumer has room for
+
+// A request demands Count more letters.
+type request struct {
+	Consumer ref
+	Count    int
+}
+
+// completed is the answer to a request when there are no more letters.
+type completed struct{}
+
+// produceByCount is the behavior of the producer. While it waits for the sink, it cannot answer messages. The actors
+// of the package never block like this.
+func produceByCount(self *actor, sink <-chan rune, w *watchdog) {
+	for msg := range w.messages(self) {
+		r := msg.(request)
+		for range r.Count {
+			if letter, open := <-sink; open {
+				self.tell(r.Consumer, letter)
+			} else {
+				self.tell(r.Consumer, completed{})
+			}
+		}
+	}
+}
+
+// consumeByCount is the behavior of the consumer. It blocks too, until the letter is taken from the source.
+func consumeByCount(self *actor, producer ref, source chan<- rune, w *watchdog) {
+	self.tell(producer, request{self.ref, window})
+	for msg := range w.messages(self) {
+		switch msg := msg.(type) {
+		case rune:
+			source <- msg
+			self.tell(producer, request{self.ref, 1})
+		case completed:
+			close(source)
+			return
+		}
+	}
+}
+
+// putAlphabet returns a sink, and starts a goroutine that puts the letters into it.
+func putAlphabet(s *system) <-chan rune {
+	sink := make(chan rune)
+	s.running.Go(func() {
+		defer close(sink)
+		for _, letter := range alphabet {
+			select {
+			case sink <- letter: // waits until the consumer demands it
+			case <-s.ctx.Done():
+				return
+			}
+		}
+	})
+	return sink
+}
+
+// readSlowly returns the letters from a source. It gives up when the system is stopped.
+func readSlowly(s *system, source <-chan rune) (got string) {
+	for {
+		select {
+		case letter, open := <-source:
+			if !open {
+				return got
+			}
+			got += string(letter)
+			time.Sleep(10 * time.Millisecond)
+		case <-s.ctx.Done():
+			return got + stuck
+		}
+	}
+}
+
+// lossy wraps the tell function of one actor, so that it loses a share of the messages, as a network can. The losses
+// are random, but the same in every run.
+func lossy(share float64, randomSeed uint64, tell func(ref, any)) func(ref, any) {
+	random := rand.New(rand.NewPCG(randomSeed, 0))
+	return func(to ref, msg any) {
+		if random.Float64() >= share {
+			tell(to, msg)
+		}
+	}
+}
+
+// streamByCount runs the stream between two systems, and returns what arrives.
+func streamByCount(loss float64) string {
+	left, right := newSystem("left"), newSystem("right")
+	defer left.close()
+	defer right.close()
+	w := newWatchdog(right.stop)
+	left.tell, right.tell = lossy(loss, 4, w.tellIn(right)), lossy(loss, 6, w.tellIn(left))
+
+	sink, source := putAlphabet(left), make(chan rune)
+	producer := left.spawn("producer", func(self *actor) { produceByCount(self, sink, w) })
+	right.spawn("consumer", func(self *actor) { consumeByCount(self, producer, source, w) })
+	return readSlowly(right, source)
+}
+
+func step2() (string, bool) {
+	first, second := streamByCount(0), streamByCount(0.2)
+	letters, isStuck := strings.CutSuffix(second, stuck)
+	hasGap := !strings.HasPrefix(alphabet, letters)
+	return "first " + first + ", then " + second, first == alphabet && hasGap && isStuck
+}
+
+// In the package: [SinkRef.Put], [producer.bufferIfDemanded], [SourceRef.All] and [Actor.Messages].
