@@ -13,6 +13,7 @@ import (
 	"io"
 	"os"
 	"strconv"
+	"time"
 )
 
 var steps = []struct {
@@ -24,6 +25,8 @@ var steps = []struct {
 		"The mailbox has overflowed. A producer must not send more than the consumer can take."},
 	{"The consumer demands letters by count. In a second run, a fifth of the messages are lost.", step2,
 		"Demand protects the mailbox. But nobody notices a loss, and each loss shrinks the window."},
+	{"Both ends use positions, and repeat them at every heartbeat. The network loses as much.", step3,
+		"A position shows what is missing, and is safe to repeat."},
 }
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
@@ -58,4 +61,19 @@ func run(args []string, stdout, stderr io.Writer) int {
 const (
 	alphabet = "abcdefghijklmnopqrstuvwxyz"
 	stuck    = " ... stuck"
+	patience = 5 * time.Second // after this long, steps 3 to 5 give up
 )
+
+// spawnProducer starts the producer of step 3, with the alphabet in its sink.
+func spawnProducer(s *system) ref {
+	return s.spawn("producer", func(self *actor) { produce(self, putAlphabet(s)) })
+}
+
+// streamFrom starts the consumer of step 3, and returns the letters from its source.
+func streamFrom(producer ref, s *system) string {
+	giveUp := time.AfterFunc(patience, s.stop)
+	defer giveUp.Stop()
+	source := make(chan rune)
+	s.spawn("consumer", func(self *actor) { consume(self, producer, source) })
+	return readSlowly(s, source)
+}

@@ -1,0 +1,138 @@
+package main
+
+// Step 3: positions and heartbeats.
+//
+// In step 2, letters were missing, and nobody noticed. So now each letter has a position: a is 0, b is 1, and so on. A
+// consumer that sees a gap subscribes again, from the first position that it lacks.
+//
+// The stream also got stuck. Each lost message took one of the window's four places with it, and a request cannot be
+// repeated to be safe: "1 more", said twice, is 2 more. But "everything before position 5" means the same however often
+// it arrives. So now both ends repeat how far they are, at a regular interval called the heartbeat.
+
+import "time"
+
+const heartbeat = 20 * time.Millisecond
+
+type (
+	// Subscribe means "send me the stream from position From on".
+	Subscribe struct {
+		Consumer ref
+		From     int
+	}
+	// StreamDemand means "I have everything before position Received; send everything before position Demand".
+	StreamDemand struct{ Received, Demand int }
+	// StreamElement means "these letters begin at position Seq".
+	StreamElement struct {
+		Seq      int
+		Elements []rune
+	}
+	// StreamCompleted means "the stream ends before position Seq".
+	StreamCompleted struct{ Seq int }
+)
+
+// produce is the behavior of the producer. It waits in one select for all that can happen, so it can always answer.
+func produce(self *actor, sink <-chan rune) {
+	var (
+		consumer ref
+		demand   int    // everything before this position may be sent
+		acked    int    // the consumer has acknowledged everything before this position
+		pending  []rune // the letters from there on: they have been sent, but may be lost
+		ended    bool   // the sink is closed
+	)
+	tick := time.Tick(heartbeat)
+	for {
+		sent := acked + len(pending)
+		var sinkIfDemanded <-chan rune // select ignores a nil channel
+		if sent < demand && !ended {
+			sinkIfDemanded = sink
+		}
+		select {
+		case letter, open := <-sinkIfDemanded:
+			if open {
+				pending = append(pending, letter)
+				self.tell(consumer, StreamElement{sent, []rune{letter}})
+			} else {
+				ended = true
+				self.tell(consumer, StreamCompleted{sent})
+			}
+		case msg := <-self.mailbox:
+			switch m := msg.(type) {
+			case Subscribe:
+				consumer = m.Consumer
+				from := max(m.From, acked) // a late message may ask for letters that are forgotten
+				self.tell(consumer, StreamElement{from, pending[from-acked:]})
+			case StreamDemand:
+				demand = max(demand, m.Demand)
+				if m.Received > acked {
+					pending, acked = pending[m.Received-acked:], m.Received
+				}
+			}
+		case <-tick: // if the latest message was lost, this one shows the gap
+			if ended {
+				self.tell(consumer, StreamCompleted{sent})
+			} else if consumer != (ref{}) {
+				self.tell(consumer, StreamElement{Seq: sent})
+			}
+		case <-self.ctx.Done():
+			return
+		}
+	}
+}
+
+// consume is the behavior of the consumer. Whatever happens, it then tells the producer how far it is.
+func consume(self *actor, producer ref, source chan<- rune) {
+	var (
+		subscribed bool   // the producer has answered, and its latest message has shown no gap
+		received   int    // everything before this position has arrived
+		ready      []rune // the letters that have arrived, and wait to be taken from the source
+		ended      bool   // the end has arrived, and everything before it
+	)
+	tick := time.Tick(heartbeat)
+	for !ended || len(ready) > 0 {
+		if subscribed {
+			self.tell(producer, StreamDemand{Received: received, Demand: received + window - len(ready)})
+		} else {
+			self.tell(producer, Subscribe{Consumer: self.ref, From: received})
+		}
+		var sourceIfReady chan<- rune
+		var next rune
+		if len(ready) > 0 {
+			sourceIfReady, next = source, ready[0]
+		}
+		select {
+		case sourceIfReady <- next:
+			ready = ready[1:]
+		case msg := <-self.mailbox:
+			switch m := msg.(type) {
+			case StreamElement:
+				subscribed = m.Seq <= received
+				if until := m.Seq + len(m.Elements); subscribed && until > received {
+					ready = append(ready, m.Elements[received-m.Seq:]...) // skip the letters that it has already
+					received = until
+				}
+			case StreamCompleted:
+				subscribed = m.Seq <= received
+				ended = subscribed
+			}
+		case <-tick:
+		case <-self.ctx.Done():
+			return
+		}
+	}
+	close(source)
+}
+
+func step3() (string, bool) {
+	left, right := newSystem("left"), newSystem("right")
+	defer left.close()
+	defer right.close()
+	left.tell, right.tell = lossy(0.2, 4, right.tell), lossy(0.2, 6, left.tell) // as in step 2
+	got := streamFrom(spawnProducer(left), right)
+	return got, got == alphabet
+}
+
+// These ends take a shortcut: the consumer just leaves, and the producer runs until its system is closed. In the
+// package, they agree on the end.
+//
+// In the package: [producer.run], [producer.send], [producer.serve], [producer.acknowledge], [producer.heartbeat],
+// [consumer.run], [consumer.report], [consumer.receiveBatch], [consumer.resubscribe] and [consumer.receiveEnd].
