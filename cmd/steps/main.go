@@ -27,6 +27,10 @@ var steps = []struct {
 		"Demand protects the mailbox. But nobody notices a loss, and each loss shrinks the window."},
 	{"Both ends use positions, and repeat them at every heartbeat. The network loses as much.", step3,
 		"A position shows what is missing, and is safe to repeat."},
+	{"The producer and the consumer of step 3 talk over TCP.", step4,
+		"A broken connection is only a few more lost messages."},
+	{"The consumer knows only a seed node and a name. After the stream, the producer's node closes.", step5,
+		"Discovery needs no new idea: whatever matters is repeated at every heartbeat."},
 }
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
@@ -76,4 +80,15 @@ func streamFrom(producer ref, s *system) string {
 	source := make(chan rune)
 	s.spawn("consumer", func(self *actor) { consume(self, producer, source) })
 	return readSlowly(s, source)
+}
+
+// eventually checks a condition at every heartbeat, and reports whether it has become true in time.
+func eventually(condition func() bool) bool {
+	for range patience / heartbeat {
+		if condition() {
+			return true
+		}
+		time.Sleep(heartbeat)
+	}
+	return false
 }

@@ -1,0 +1,139 @@
+package main
+
+// Step 4: a real network.
+//
+// So far, a message could not leave its process. But actors know each other only by refs, and a ref is plain data. If
+// its Host is a TCP address, it means the same everywhere, and can travel in a message. So only tell has to change:
+//
+//	tell → outbox → write ══ connection ══ read → mailbox
+//
+// When a connection breaks, the messages in it are lost. Nothing in this file sends them again: the producer and the
+// consumer of step 3 deal with that. To show it, these nodes cut every connection after a few messages.
+
+import (
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"log"
+	"math/rand/v2"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// An envelope is what travels on a connection.
+type envelope struct {
+	To  ref
+	Msg any
+}
+
+func init() {
+	for _, msg := range []any{Subscribe{}, StreamDemand{}, StreamElement{}, StreamCompleted{}} {
+		gob.Register(msg) // gob must know the types that Msg can hold
+	}
+}
+
+// A node is a system that others can dial. The nodes here share a process, but talk only over TCP.
+type node struct {
+	*system
+	outboxes sync.Map     // a chan envelope for each host
+	cuts     atomic.Int32 // how many connections it has cut
+}
+
+func startNode() *node {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		log.Fatal(err)
+	}
+	n := &node{system: newSystem(listener.Addr().String())}
+	n.tell = n.send
+	context.AfterFunc(n.ctx, func() { listener.Close() })
+	n.running.Go(func() { n.accept(listener) })
+	return n
+}
+
+// send puts a message into the outbox for its host. A full outbox loses it, as a full mailbox does.
+func (n *node) send(to ref, msg any) {
+	entry, existed := n.outboxes.LoadOrStore(to.Host, make(chan envelope, mailboxSize))
+	outbox := entry.(chan envelope)
+	select {
+	case outbox <- envelope{to, msg}:
+	default:
+	}
+	if !existed {
+		n.running.Go(func() { n.keepWriting(to.Host, outbox) })
+	}
+}
+
+// keepWriting dials again after a connection has failed. Such failures are normal, so it logs only other errors.
+func (n *node) keepWriting(host string, outbox <-chan envelope) {
+	for n.ctx.Err() == nil {
+		if err := n.write(host, outbox); err != nil && !errors.As(err, new(net.Error)) {
+			log.Print(err)
+		}
+		time.Sleep(heartbeat)
+	}
+}
+
+// write dials a host, and writes until the connection breaks. In the package, one connection serves both directions.
+func (n *node) write(host string, outbox <-chan envelope) error {
+	conn, err := new(net.Dialer).DialContext(n.ctx, "tcp", host)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(n.ctx, func() { conn.Close() })() // interrupts Encode when the node closes
+	encoder := gob.NewEncoder(conn)
+	for {
+		select {
+		case e := <-outbox:
+			if err := encoder.Encode(e); err != nil {
+				return err
+			}
+		case <-n.ctx.Done():
+			return nil
+		}
+	}
+}
+
+func (n *node) accept(listener net.Listener) {
+	random := rand.New(rand.NewPCG(1, 0))
+	for {
+		conn, err := listener.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		} else if err != nil {
+			log.Fatal(err)
+		}
+		cutAfter := 1 + random.IntN(10)
+		n.running.Go(func() { n.read(conn, cutAfter) })
+	}
+}
+
+// read delivers some messages from a connection, and then cuts it.
+func (n *node) read(conn net.Conn, cutAfter int) {
+	defer conn.Close()
+	defer context.AfterFunc(n.ctx, func() { conn.Close() })() // interrupts Decode when the node closes
+	decoder := gob.NewDecoder(conn)
+	for range cutAfter {
+		var e envelope
+		if decoder.Decode(&e) != nil {
+			return // the connection is of no more use; the other node dials again
+		}
+		n.deliver(e.To, e.Msg)
+	}
+	n.cuts.Add(1)
+}
+
+func step4() (string, bool) {
+	left, right := startNode(), startNode()
+	defer left.close()
+	defer right.close()
+	got := streamFrom(spawnProducer(left.system), right.system)
+	cuts := left.cuts.Load() + right.cuts.Load()
+	return fmt.Sprintf("%s, though %d connections were cut", got, cuts), got == alphabet && cuts > 0
+}
+
+// In the package: [StartNode], [transport.send], [transport.findOrDial], [link.write], [transport.accept], [link.read].

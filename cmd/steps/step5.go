@@ -1,0 +1,112 @@
+package main
+
+// Step 5: finding each other.
+//
+// In step 4, the consumer was handed the producer's ref. A program on another machine would not have it. It knows only
+// the name of a service, and the address of one node, called the seed.
+//
+// A central registry would be a single point of failure. Instead, every node has a receptionist, an actor that tells
+// the others which services its node has. Again, whatever matters is repeated at every heartbeat. So a lost
+// announcement does no harm, and silence means that a node is gone.
+
+import (
+	"encoding/gob"
+	"fmt"
+	"sync"
+	"time"
+)
+
+const unlistAfter = 4 // heartbeats without an announcement
+
+// An announcement means "I am at this host. These are my services. These are the nodes that I know to be alive."
+type announcement struct {
+	From     string
+	Services map[string]ref
+	Members  []string
+}
+
+func init() { gob.Register(announcement{}) }
+
+// A directory holds what a node knows: it maps each host that is alive to the Services of its announcement.
+type directory struct{ sync.Map }
+
+// keepDirectory is the behavior of a receptionist.
+func keepDirectory(self *actor, d *directory, seed string, services map[string]ref) {
+	contacts := map[string]bool{seed: true} // these get announcements; the package drops them after a long silence
+	silent := map[string]int{}              // for each host in the directory, the heartbeats since its announcement
+	tick := time.Tick(heartbeat)
+	for {
+		select {
+		case msg := <-self.mailbox:
+			a := msg.(announcement)
+			d.Store(a.From, a.Services)
+			silent[a.From] = 0
+			contacts[a.From] = true
+			for _, host := range a.Members { // this is how nodes that share only a seed find each other
+				contacts[host] = true
+			}
+		case <-tick:
+			var members []string
+			for host := range silent {
+				if silent[host]++; silent[host] > unlistAfter {
+					delete(silent, host)
+					d.Delete(host)
+				} else {
+					members = append(members, host)
+				}
+			}
+			for host := range contacts {
+				self.tell(ref{host, "receptionist"}, announcement{self.host, services, members})
+			}
+		case <-self.ctx.Done():
+			return
+		}
+	}
+}
+
+func spawnReceptionist(s *system, seed string, services map[string]ref) *directory {
+	d := new(directory)
+	s.spawn("receptionist", func(self *actor) { keepDirectory(self, d, seed, services) })
+	return d
+}
+
+// lookup returns an actor that provides a service. Lookups are local: they need no network call.
+func (d *directory) lookup(name string) (ref, bool) {
+	for _, services := range d.Range {
+		if provider, found := services.(map[string]ref)[name]; found {
+			return provider, true
+		}
+	}
+	return ref{}, false
+}
+
+func step5() (string, bool) {
+	seed, left, right := startNode(), startNode(), startNode()
+	defer seed.close()
+	defer left.close()
+	defer right.close()
+	spawnReceptionist(seed.system, seed.host, nil)
+	spawnReceptionist(left.system, seed.host, map[string]ref{"letters": spawnProducer(left.system)})
+	d := spawnReceptionist(right.system, seed.host, nil)
+
+	var producer ref
+	isListed := func() (found bool) {
+		producer, found = d.lookup("letters")
+		return found
+	}
+	if !eventually(isListed) {
+		return "nothing, as the producer is not listed", false
+	}
+	got := streamFrom(producer, right.system)
+	cuts := seed.cuts.Load() + left.cuts.Load() + right.cuts.Load()
+	result := fmt.Sprintf("%s, though %d connections were cut. ", got, cuts)
+
+	left.close()
+	if !eventually(func() bool { return !isListed() }) {
+		return result + "The closed node stays listed.", false
+	}
+	return result + "The closed node is unlisted.", got == alphabet && cuts > 0
+}
+
+// In the package: [Register], [Lookup], [Listings], [receptionist.run], [receptionist.announceTo],
+// [receptionist.receive] and [receptionist.countSilence].
