@@ -6,6 +6,27 @@
 //
 // Each step sends the alphabet to a slow consumer, and prints what has arrived. Read step1.go to step5.go in order.
 // A few helpers that they share are at the end of main.go.
+//
+// # Exercises
+//
+// Make the change, predict what will arrive, and run the step. Then undo the change. The function in brackets shows
+// what the package does. If a stream of steps 3 to 5 is stuck, the step takes five seconds to give up.
+//
+//  1. Set window to 20, which is more than a mailbox holds. Run step 2, and look at its first run, in which the network
+//     loses nothing. Then run step 3. Why does only one of them miss letters? [consumer.receiveBatch]
+//  2. In produce, delete the line after "ended = true", as if the network had lost that message. Run step 3. Then also
+//     set heartbeat to time.Hour. Which losses can no gap reveal? [producer.heartbeat]
+//  3. Let produce return as soon as it has sent StreamCompleted. Run step 4 a few times. What should the producer wait
+//     for? And what if that last acknowledgement is lost? [consumer.report]
+//  4. In streamFrom, use time.AfterFunc to spawn a second consumer after 30 milliseconds, with a name and a source of
+//     its own. Run step 3. What happens to the first consumer? [producer.handleOtherConsumer]
+//  5. In keepDirectory, believe what others say: set silent[host] to 0 for each host in a.Members. Run step 5. When is
+//     the closed node unlisted now? [receptionist.receive]
+//
+// For more, cmd/model tries every order of events in a small stream, and has 16 mistakes to plant. Its flag -h lists
+// them. Pick one, predict which messages lead to trouble, and compare:
+//
+//	go run ./cmd/model -bug gap
 package main
 
 import (
