@@ -1,0 +1,326 @@
+package main
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"log"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// simulate runs a test in simulated time. The test also fails if it leaves a goroutine behind. It uses one processor,
+// because timers on two processors can crash the race detector in a bubble (go.dev/issue/78156).
+func simulate(t *testing.T, test func(t *testing.T)) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, test)
+}
+
+func runSteps(args ...string) (status int, stdout, stderr string) {
+	var out, errOut strings.Builder
+	status = run(args, &out, &errOut)
+	return status, out.String(), errOut.String()
+}
+
+func TestAllSteps(t *testing.T) {
+	const all, cut = "abcdefghijklmnopqrstuvwxyz", `, though [1-9]\d* connections were cut`
+	want := ""
+	for i, arrived := range []string{
+		"abcdefgh",
+		"first " + all + `, then abcdfghijkmnopq \.\.\. stuck`,
+		all,
+		all + cut,
+		all + cut + `\. The closed node is unlisted\.`,
+	} {
+		want += fmt.Sprintf(`Step %d\. .+\n  Arrived: %s\n  .+\n`, i+1, arrived)
+	}
+	before := runtime.NumGoroutine()
+	status, stdout, stderr := runSteps()
+	if status != 0 || stderr != "" || !regexp.MustCompile("^"+want+"$").MatchString(stdout) {
+		t.Errorf("status %d, output:\n%s%s", status, stdout, stderr)
+	}
+	if !eventually(func() bool { return runtime.NumGoroutine() <= before }) {
+		t.Errorf("%d goroutines are left behind", runtime.NumGoroutine()-before)
+	}
+}
+
+func TestOneStep(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		for _, n := range []string{"1", "2", "3"} {
+			status, stdout, _ := runSteps(n)
+			if status != 0 || !strings.HasPrefix(stdout, "Step "+n) || strings.Count(stdout, "\n") != 3 {
+				t.Errorf("step %s: status %d, output:\n%s", n, status, stdout)
+			}
+		}
+	})
+}
+
+func TestBadArguments(t *testing.T) {
+	for _, args := range [][]string{{"0"}, {"6"}, {"-1"}, {"two"}, {""}, {"-h"}, {"1", "2"}} {
+		status, stdout, stderr := runSteps(args...)
+		if status != 2 || stdout != "" || !strings.Contains(stderr, "from 1 to 5") {
+			t.Errorf("%q: status %d, output %q, error %q", args, status, stdout, stderr)
+		}
+	}
+}
+
+func TestUnexpectedResult(t *testing.T) {
+	defer func() { steps[0].run = step1 }()
+	steps[0].run = func() (string, bool) { return "xyz", false }
+	status, stdout, stderr := runSteps("1")
+	if status != 1 || !strings.HasSuffix(stdout, "Arrived: xyz\n") || !strings.Contains(stderr, "not the expected") {
+		t.Errorf("status %d, output %q, error %q", status, stdout, stderr)
+	}
+}
+
+// The watchdog must notice every stream that is stuck, and must never speak too early.
+func TestWatchdog(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		endings := map[bool]int{}
+		for seed := range uint64(200) {
+			left, right := newSystem("left"), newSystem("right")
+			var isStuck atomic.Bool
+			w := newWatchdog(func() { isStuck.Store(true) })
+			slowly := func(tell func(ref, any)) func(ref, any) {
+				return func(to ref, msg any) {
+					time.Sleep(time.Second) // a busy machine
+					if isStuck.Load() {
+						t.Errorf("seed %d: %#v is sent, though the stream is said to be stuck", seed, msg)
+					}
+					tell(to, msg)
+				}
+			}
+			left.tell = slowly(lossy(0.07, 2*seed, w.tellIn(right)))
+			right.tell = slowly(lossy(0.07, 2*seed+1, w.tellIn(left)))
+			sink, source := putAlphabet(left), make(chan rune)
+			producer := left.spawn("producer", func(self *actor) { produceByCount(self, sink, w) })
+			right.spawn("consumer", func(self *actor) { consumeByCount(self, producer, source, w) })
+			giveUp := time.AfterFunc(time.Hour, right.stop)
+			got := readSlowly(right, source)
+			giveUp.Stop()
+			left.close()
+			right.close()
+			if strings.HasSuffix(got, stuck) != isStuck.Load() {
+				t.Errorf("seed %d: got %q, but the watchdog says stuck = %v", seed, got, isStuck.Load())
+			}
+			endings[isStuck.Load()]++
+		}
+		if endings[true] == 0 || endings[false] == 0 {
+			t.Errorf("want streams that are stuck and streams that are not, got %v", endings)
+		}
+	})
+}
+
+// unruly returns a tell function for one actor. It loses, repeats and reorders the messages that it delivers in s.
+func unruly(seed uint64, s *system) func(ref, any) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	return func(to ref, msg any) {
+		for range random.IntN(3) { // no copy, one or two
+			time.AfterFunc(time.Duration(random.Int64N(int64(3*heartbeat))), func() { s.deliver(to, msg) })
+		}
+	}
+}
+
+func TestEveryLetterArrivesOnceAndInOrder(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		for seed := range uint64(1000) {
+			left, right := newSystem("left"), newSystem("right")
+			left.tell, right.tell = unruly(2*seed, right), unruly(2*seed+1, left)
+			got := streamFrom(spawnProducer(left), right)
+			left.close()
+			right.close()
+			if got != alphabet {
+				t.Fatalf("seed %d: got %q", seed, got)
+			}
+		}
+	})
+}
+
+func TestProducerStaysOneWindowAhead(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		s := newSystem("here")
+		defer s.close()
+		sink, source := make(chan rune, len(alphabet)), make(chan rune)
+		for _, letter := range alphabet {
+			sink <- letter
+		}
+		producer := s.spawn("producer", func(self *actor) { produce(self, sink) })
+		s.spawn("consumer", func(self *actor) { consume(self, producer, source) })
+		for consumed := range 10 {
+			time.Sleep(10 * heartbeat) // the demand is repeated, and must not add up
+			if taken := len(alphabet) - len(sink); taken != consumed+window {
+				t.Fatalf("%d letters are consumed, and the producer has taken %d", consumed, taken)
+			}
+			<-source
+		}
+	})
+}
+
+func TestProducerForgetsWhatIsAcknowledged(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		s := newSystem("here")
+		defer s.close()
+		var latest any
+		s.tell = func(_ ref, msg any) { latest = msg }
+		producer, me := spawnProducer(s), ref{"here", "test"}
+		for _, msg := range []any{Subscribe{me, 0}, StreamDemand{0, 4}, StreamDemand{2, 4}, Subscribe{me, 0}} {
+			s.deliver(producer, msg)
+			synctest.Wait()
+		}
+		if m, _ := latest.(StreamElement); m.Seq != 2 || string(m.Elements) != "cd" {
+			t.Errorf("got %#v, want c and d", latest)
+		}
+	})
+}
+
+// A logChannel passes on what is logged, if there is room.
+type logChannel chan string
+
+func (c logChannel) Write(p []byte) (int, error) {
+	select {
+	case c <- string(p):
+	default:
+	}
+	return len(p), nil
+}
+
+func TestUnknownTypeIsLogged(t *testing.T) {
+	logged := make(logChannel, 1)
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(logged)
+	n := startNode()
+	defer n.close()
+	n.tell(ref{n.host, "anybody"}, completed{})
+	if !eventually(func() bool { return len(logged) > 0 }) || !strings.Contains(<-logged, "main.completed") {
+		t.Error("the log does not name the type that gob cannot send")
+	}
+}
+
+func TestCutConnectionsLoseMessages(t *testing.T) {
+	left, right := startNode(), startNode()
+	defer left.close()
+	defer right.close()
+	var sawGap atomic.Bool
+	receiver := right.spawn("receiver", func(self *actor) {
+		for next := 0; ; next++ {
+			select {
+			case msg := <-self.mailbox:
+				if msg.(StreamElement).Seq > next {
+					sawGap.Store(true)
+				}
+			case <-self.ctx.Done():
+				return
+			}
+		}
+	})
+	next := 0
+	if !eventually(func() bool { // one message per heartbeat, which fills no outbox and no mailbox
+		left.tell(receiver, StreamElement{Seq: next})
+		next++
+		return sawGap.Load()
+	}) {
+		t.Error("no message is lost")
+	}
+}
+
+func TestReceptionists(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		systems := map[string]*system{}
+		for _, host := range []string{"seed", "left", "right", "other"} {
+			s := newSystem(host)
+			defer s.close()
+			s.tell = func(to ref, msg any) {
+				time.AfterFunc(heartbeat/2, func() { systems[to.Host].deliver(to, msg) })
+			}
+			systems[host] = s
+		}
+		producer := ref{"left", "producer"}
+		spawnReceptionist(systems["left"], "seed", map[string]ref{"letters": producer})
+		spawnReceptionist(systems["other"], "seed", nil)
+		d := spawnReceptionist(systems["right"], "seed", nil)
+		check := func(when string, want ref) {
+			t.Helper()
+			time.Sleep((unlistAfter + 2) * heartbeat)
+			for range 100 { // the answer must not flicker between two heartbeats
+				if got, _ := d.lookup("letters"); got != want {
+					t.Fatalf("%s: got %v, want %v", when, got, want)
+				}
+				time.Sleep(heartbeat / 4)
+			}
+		}
+		check("before the seed starts", ref{})
+		spawnReceptionist(systems["seed"], "seed", nil)
+		check("after the seed has started", producer)
+		if got, found := d.lookup("numbers"); found {
+			t.Errorf("an unknown service is found at %v", got)
+		}
+		systems["seed"].close()
+		check("after the seed has closed", producer)
+		systems["left"].close()
+		check("after the producer's node has closed", ref{})
+	})
+}
+
+// functionsOfPackage returns the names of casty's functions, and those of its methods as Type.method.
+func functionsOfPackage(t *testing.T) map[string]bool {
+	names := map[string]bool{}
+	paths, _ := filepath.Glob("../../*.go")
+	for _, path := range paths {
+		if strings.HasSuffix(path, "_test.go") {
+			continue
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, decl := range file.Decls {
+			if f, ok := decl.(*ast.FuncDecl); ok {
+				names[receiverPrefix(f)+f.Name.Name] = true
+			}
+		}
+	}
+	return names
+}
+
+func receiverPrefix(f *ast.FuncDecl) string {
+	if f.Recv != nil {
+		for node := range ast.Preorder(f.Recv.List[0].Type) {
+			if name, ok := node.(*ast.Ident); ok { // the first name in a type such as *producer[E]
+				return name.Name + "."
+			}
+		}
+	}
+	return ""
+}
+
+func TestNamedFunctionsExist(t *testing.T) {
+	functions := functionsOfPackage(t)
+	inBrackets := regexp.MustCompile(` \[([\w.]+)\]`)
+	for _, path := range []string{"main.go", "step1.go", "step2.go", "step3.go", "step4.go", "step5.go"} {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if path != "main.go" && !strings.HasSuffix(strings.TrimSpace(string(text)), "].") {
+			t.Errorf("%s does not end with functions of the package", path)
+		}
+		matches := inBrackets.FindAllStringSubmatch(string(text), -1)
+		if len(matches) == 0 {
+			t.Errorf("%s names no function", path)
+		}
+		for _, match := range matches {
+			if !functions[match[1]] {
+				t.Errorf("%s names %s, which the package does not have", path, match[1])
+			}
+		}
+	}
+}
