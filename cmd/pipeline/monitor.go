@@ -27,13 +27,13 @@ func (m *monitor) run(self *casty.Actor[MonitorMsg]) {
 		select {
 		case msg := <-self.Mailbox():
 			consumer, err := casty.Spawn(self, "alerts-"+msg.Alerts.Address().Host,
-				casty.StreamConsumer(msg.Alerts, casty.AckLate(), casty.PeerTimeout(10*time.Second)))
+				casty.StreamConsumer(msg.Alerts, casty.KeepOpen(), casty.PeerTimeout(10*time.Second)))
 			if err != nil {
 				continue // this client's alerts are being received already, as it sends the message repeatedly
 			}
 			sending++
 			go func() { // the loop over a stream blocks, and this actor has to read its mailbox
-				all := m.receiveAll(consumer)
+				all := m.receiveAll(self.Context(), consumer)
 				select {
 				case ended <- all:
 				case <-self.Done():
@@ -50,10 +50,7 @@ func (m *monitor) run(self *casty.Actor[MonitorMsg]) {
 }
 
 // receiveAll reports whether the client has completed its alerts, here or at another monitor.
-func (m *monitor) receiveAll(consumer casty.ActorRef[casty.StreamConsumerMsg[Alert]]) bool {
-	// The loop ends when the node is closed. Cancelling a context would also cancel the stream,
-	// and leave nothing for another monitor.
-	ctx := context.Background()
+func (m *monitor) receiveAll(ctx context.Context, consumer casty.ActorRef[casty.StreamConsumerMsg[Alert]]) bool {
 	source, err := casty.GetSource(ctx, m.node, consumer)
 	if err != nil {
 		return false
