@@ -1,6 +1,4 @@
-// Programs that were written for earlier versions must still compile and work. This one uses every
-// function, option and error, as they were.
-package compat_test
+package simtest_test
 
 import (
 	"context"
@@ -17,6 +15,8 @@ import (
 	"casty"
 )
 
+// Programs that were written for earlier versions must still compile and work. This one uses the functions, options
+// and errors of commits 9c931df and 45e4feb, as they were.
 func TestEarlierPrograms(t *testing.T) {
 	type job struct {
 		ID      int
@@ -107,6 +107,26 @@ func TestEarlierPrograms(t *testing.T) {
 		casty.StreamCancel[int]{Consumer: consumer}, casty.Unsubscribe[int]{Consumer: consumer, Received: 1}}
 	var _ = []casty.StreamConsumerMsg[int]{casty.Subscribed[int]{Seq: 0}, casty.StreamElement[int]{Seq: 0, Elements: []int{1}},
 		casty.StreamCompleted[int]{Seq: 1}, casty.StreamFailed[int]{Seq: 1, Reason: ""}, casty.StreamClosed[int]{}, casty.StreamRefused[int]{Reason: ""}}
+}
+
+// This program uses what commit 4fc5585 offered in addition, and relies on how its loops end.
+func TestProgramOf4fc5585(t *testing.T) {
+	ctx, system := t.Context(), casty.NewSystem(casty.Config{})
+	defer system.Close()
+	producer := must(casty.Spawn(system, "producer", casty.StreamProducer[int](8)))
+	var decoded casty.ActorRef[casty.StreamProducerMsg[int]]
+	check(decoded.UnmarshalText(must(producer.MarshalText())))
+	wantEqual(t, decoded, producer)
+	consumer := must(casty.Spawn(system, "consumer", casty.StreamConsumer(decoded, casty.AckLate())))
+	sink, source := must(casty.GetSink(ctx, system, producer)), must(casty.GetSource(ctx, system, consumer))
+	wantEqual(t, sink.String()+", "+source.String(), fmt.Sprintf("sink of %v, source of %v", producer, producer))
+	check(sink.Put(ctx, 1))
+	for range source.All(ctx) {
+		break // cancels the stream, also with AckLate
+	}
+	wantEqual(t, errors.Is(sink.Complete(ctx), casty.ErrCancelled), true)
+	var _ casty.StreamProducerMsg[int] = casty.StreamCancel[int]{Consumer: consumer, Reason: ""}
+	var _ casty.StreamConsumerMsg[int] = casty.Subscribed[int]{Seq: 0, Fields: []string{}}
 }
 
 func check(err error) {
