@@ -1,6 +1,7 @@
 package simtest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -24,28 +25,28 @@ func (r *run) inOrder() {
 	}
 }
 
-// 2. Nothing is lost: each consumer starts no later than where an earlier one has ended. Only a user who
-// leaves the loop takes elements along.
+// 2. Nothing is lost: each consumer starts no later than where an earlier one has ended. Only a user who cancels the
+// stream takes elements along. If the stream stays open, an element counts only when its iteration has run to its end.
 func (r *run) nothingLost() {
 	got, end := map[int]bool{}, 0
 	for turn, seen := range r.readings {
-		for _, value := range seen.values {
-			if !r.left(turn) {
+		for i, value := range seen.values {
+			if !r.cancelled(turn) && (i < seen.finished || !r.staysOpen()) {
 				got[value], end = true, max(end, value+1)
 			}
 		}
 	}
-	if len(got) != end || end > r.put {
+	if len(got) != end || end > r.put || r.staysOpen() && r.putErr == nil && end < r.put {
 		r.Errorf("%d elements were put; %d have arrived, up to %d", r.put, len(got), end)
 	}
 }
 
-// left reports whether a user has left the loop before this turn.
-func (r *run) left(turn int) bool {
-	return slices.ContainsFunc(r.readings[:turn], func(seen *reading) bool {
-		return seen.broke || errors.Is(seen.err, context.Canceled)
-	})
+// cancelled reports whether a user has cancelled the stream before this turn.
+func (r *run) cancelled(turn int) bool {
+	return !r.staysOpen() && slices.ContainsFunc(r.readings[:turn], (*reading).endedEarly)
 }
+
+func (seen *reading) endedEarly() bool { return seen.broke || errors.Is(seen.err, context.Canceled) }
 
 // 3. No element is sent that its consumer has not demanded.
 //
@@ -104,7 +105,7 @@ func (r *run) cleanEnd() {
 		if n := len(seen.values); n > 0 {
 			got = seen.values[n-1] + 1
 		}
-		if got != r.Elements && !r.left(turn) || r.Ending == "producer dies" || r.faulty() || (seen.err != nil) != (r.Ending == "fail") {
+		if got != r.Elements && !r.cancelled(turn) || r.Ending == "producer dies" || r.faulty() || (seen.err != nil) != (r.Ending == "fail") {
 			r.Errorf("consumer %d ended with %d of %d elements and the error %v", turn, got, r.Elements, seen.err)
 		}
 	}
@@ -115,8 +116,8 @@ func (r *run) sameEnd() {
 	complete := slices.ContainsFunc(r.readings, (*reading).clean)
 	told := slices.ContainsFunc(r.readings, func(seen *reading) bool { return r.namesFault(seen.err) })
 	switch {
-	case r.putErr == nil && (complete || r.left(len(r.readings))): // a user with all elements may leave before the end arrives
-	case errors.Is(r.putErr, casty.ErrCancelled) && (r.Ending == "break" || r.Ending == "ctx"):
+	case r.putErr == nil && (complete || r.cancelled(len(r.readings))): // a user with all elements may leave before the end arrives
+	case errors.Is(r.putErr, casty.ErrCancelled) && r.cancelled(len(r.readings)):
 	case errors.Is(r.putErr, casty.ErrStopped) && r.Ending == "producer dies":
 	case errors.Is(r.putErr, casty.ErrUnsendable) && r.namesFault(r.putErr) && (told || r.impatient()):
 	default:
@@ -140,7 +141,7 @@ func (r *run) servedWell() {
 	case "complete", "fail":
 		well = first.clean()
 	case "break", "ctx":
-		well = r.left(1) || first.clean()
+		well = first.endedEarly() || first.clean()
 	case "encode", "panic in encode", "too large":
 		well = r.namesFault(first.err) && end == r.At
 	case "decode", "panic in decode": // the other elements of the same message are lost, too
@@ -178,4 +179,25 @@ func (r *run) listed() {
 		}
 	}
 	WantCluster(r.T, nodes, slices.Collect(maps.Keys(systems))...)
+}
+
+// 11. If loops leave the stream open, and no message is lost, no element is handled twice.
+func (r *run) nothingTwice() {
+	if !r.staysOpen() || r.Faults > 0 || r.Mailbox > 0 || r.Ending == "consumer dies" {
+		return
+	}
+	var handled []int
+	for _, seen := range r.readings {
+		handled = append(handled, seen.values[:seen.finished]...)
+	}
+	if !slices.Equal(handled, UpTo(len(handled))) {
+		r.Errorf("the loops have handled %v", handled)
+	}
+}
+
+// 12. A batch has at least one element, and at most a window.
+func (r *run) fitsWindow(batch []element) {
+	if len(batch) == 0 || len(batch) > cmp.Or(r.Window, 4096) {
+		r.Errorf("a batch has %d elements", len(batch))
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
@@ -49,9 +50,10 @@ type run struct {
 
 // A reading is what one consumer's loop has seen.
 type reading struct {
-	values []int
-	broke  bool
-	err    error // of the last iteration
+	values   []int
+	finished int // how many of the values belong to iterations that have run to their end
+	broke    bool
+	err      error // of the last iteration
 }
 
 // errCause looks like one of the package's errors, but must not become it.
@@ -77,7 +79,7 @@ func (r *run) run() {
 	}()
 	r.breakNetwork()
 	r.ends(over)
-	for _, check := range []func(){r.inOrder, r.nothingLost, r.cleanEnd, r.sameEnd, r.servedWell, r.listed} {
+	for _, check := range []func(){r.inOrder, r.nothingLost, r.nothingTwice, r.cleanEnd, r.sameEnd, r.servedWell, r.listed} {
 		check()
 	}
 	if r.Failed() {
@@ -224,14 +226,7 @@ func (r *run) consume(system *casty.System) {
 func (r *run) read(system *casty.System, turn int, seen *reading, next chan<- time.Duration) {
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	options := []casty.StreamOption{casty.PeerTimeout(r.PeerTimeout)}
-	if r.Window > 0 {
-		options = append(options, casty.Window(r.Window))
-	}
-	if r.AckLate {
-		options = append(options, casty.AckLate())
-	}
-	consumer, err := casty.Spawn(system, fmt.Sprint("reader", turn), casty.StreamConsumer(r.producer, options...))
+	consumer, err := casty.Spawn(system, fmt.Sprint("reader", turn), casty.StreamConsumer(r.producer, r.options()...))
 	var source *casty.SourceRef[element]
 	if err == nil {
 		source, err = casty.GetSource(ctx, system, consumer)
@@ -239,27 +234,64 @@ func (r *run) read(system *casty.System, turn int, seen *reading, next chan<- ti
 	if seen.err = err; err != nil {
 		return
 	}
+	defer func() {
+		if p := recover(); p != nil && p != errLoop {
+			panic(p)
+		}
+	}()
 	random, stays := rand.New(rand.NewPCG(r.Seed, uint64(10+turn))), true
-	for e, err := range source.All(ctx) {
+	for batch, err := range r.loop(ctx, source) {
 		if err != nil {
 			seen.err = err
 			return
 		}
-		seen.values = append(seen.values, e.N)
-		r.pause(random)
-		if !stays || e.N+1 < r.At*(turn+1) {
-			continue
+		r.fitsWindow(batch)
+		for _, e := range batch {
+			seen.values = append(seen.values, e.N)
+			r.pause(random)
+			if !stays || e.N+1 < r.At*(turn+1) || r.staysOpen() && turn >= r.Deaths {
+				continue
+			}
+			stays = false
+			switch {
+			case r.Ending == "break":
+				if seen.broke = true; r.Panics {
+					panic(errLoop)
+				}
+				return
+			case r.Ending == "ctx":
+				cancel()
+			case r.Ending == "consumer dies" && turn < r.Deaths:
+				r.die(system, consumer, random, next)
+			}
 		}
-		stays = false
-		switch {
-		case r.Ending == "break":
-			seen.broke = true
-			return
-		case r.Ending == "ctx":
-			cancel()
-		case r.Ending == "consumer dies" && turn < r.Deaths:
-			r.die(system, consumer, random, next)
-		}
+		seen.finished = len(seen.values)
+	}
+}
+
+var errLoop = errors.New("the loop panics")
+
+func (r *run) options() []casty.StreamOption {
+	options := []casty.StreamOption{casty.PeerTimeout(r.PeerTimeout)}
+	if r.Window > 0 {
+		options = append(options, casty.Window(r.Window))
+	}
+	if r.AckLate {
+		options = append(options, casty.AckLate())
+	}
+	if r.KeepOpen {
+		options = append(options, casty.KeepOpen())
+	}
+	return options
+}
+
+// loop returns the source's Batches, or its All with each element as a batch.
+func (r *run) loop(ctx context.Context, source *casty.SourceRef[element]) iter.Seq2[[]element, error] {
+	if r.Batches {
+		return source.Batches(ctx)
+	}
+	return func(yield func([]element, error) bool) {
+		source.All(ctx)(func(e element, err error) bool { return yield([]element{e}, err) })
 	}
 }
 

@@ -18,6 +18,8 @@ type scenario struct {
 	Window     int
 	Buffer     int
 	AckLate    bool
+	KeepOpen   bool
+	Batches    bool          // the loops use Batches instead of All
 	Pause      time.Duration // the longest that a user pauses now and then
 	Conditions simnet.Conditions
 	Mailbox    int // of each actor; small ones lose messages though the network works
@@ -27,7 +29,8 @@ type scenario struct {
 	Ending      string // one of endings or faults
 	At          int    // the element at which a consumer leaves or dies, or which has a fault
 	Death       string // how consumers or the producer die: one of deaths
-	Deaths      int    // how many consumers die, each after as many elements more
+	Deaths      int    // how many consumers die, or leave the stream open, each after as many elements more
+	Panics      bool   // with the ending "break", the loop panics instead
 	Return      bool   // consumers that were cut off come back and take the place from each other
 }
 
@@ -78,6 +81,7 @@ func newScenario(seed uint64) scenario {
 	} else if r.IntN(6) == 0 {
 		s.Ending, s.Elements = pick(r, faults...), s.Elements+1
 	}
+	s.KeepOpen, s.Batches, s.Panics = r.IntN(3) == 0, r.IntN(3) == 0, r.IntN(3) == 0
 	return s
 }
 
@@ -88,6 +92,11 @@ func atMost(r *rand.Rand, d time.Duration) time.Duration {
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
 
 func (s *scenario) faulty() bool { return slices.Contains(faults, s.Ending) }
+
+// staysOpen reports whether a loop that ends early leaves the rest to the next consumer.
+func (s *scenario) staysOpen() bool {
+	return s.KeepOpen || s.AckLate && s.Panics && s.Ending == "break"
+}
 
 // impatient reports whether PeerTimeout is shorter than the network may be down.
 func (s *scenario) impatient() bool { return s.PeerTimeout < time.Minute }
