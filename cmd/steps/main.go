@@ -10,7 +10,7 @@
 // # Exercises
 //
 // Make the change, predict what will arrive, and run the step. Then undo the change. The function in brackets shows
-// what the package does. If a stream of steps 3 to 5 is stuck, the step takes five seconds to give up.
+// what the package does.
 //
 //  1. Set window to 20, which is more than a mailbox holds. Run step 2, and look at its first run, in which the network
 //     loses nothing. Then run step 3. Why does only one of them miss letters? [consumer.receiveBatch]
@@ -86,7 +86,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 const (
 	alphabet = "abcdefghijklmnopqrstuvwxyz"
 	stuck    = " ... stuck"
-	patience = 5 * time.Second // after this long, steps 3 to 5 give up
+	patience = 2 * time.Second // a step gives up when it has waited this long
 )
 
 // spawnProducer starts the producer of step 3, with the alphabet in its sink.
@@ -96,11 +96,9 @@ func spawnProducer(s *system) ref {
 
 // streamFrom starts the consumer of step 3, and returns the letters from its source.
 func streamFrom(producer ref, s *system) string {
-	giveUp := time.AfterFunc(patience, s.stop)
-	defer giveUp.Stop()
 	source := make(chan rune)
 	s.spawn("consumer", func(self *actor) { consume(self, producer, source) })
-	return readSlowly(s, source)
+	return readSlowly(source)
 }
 
 // eventually checks a condition at every heartbeat, and reports whether it has become true in time.

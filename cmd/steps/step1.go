@@ -34,7 +34,7 @@ type system struct {
 
 func newSystem(host string) *system {
 	s := &system{host: host}
-	s.tell = func(to ref, msg any) { s.deliver(to, msg) } // there is no network yet
+	s.tell = s.deliver // there is no network yet
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	return s
 }
@@ -47,17 +47,15 @@ func (s *system) spawn(name string, behavior func(self *actor)) ref {
 	return self.ref
 }
 
-// deliver puts a message into a mailbox, and reports whether it could. A message to a full mailbox is lost. If the
+// deliver puts a message into a mailbox. A message to a full mailbox is lost. If the
 // sender waited instead, two actors could wait for each other forever. And a mailbox without a limit would fill memory.
-func (s *system) deliver(to ref, msg any) bool {
+func (s *system) deliver(to ref, msg any) {
 	if receiver, ok := s.actors.Load(to.Name); ok {
 		select {
 		case receiver.(*actor).mailbox <- msg:
-			return true
 		default:
 		}
 	}
-	return false
 }
 
 // close asks the actors to stop, and waits for them.

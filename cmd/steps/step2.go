@@ -8,9 +8,6 @@ package main
 // The rest of the program sees only two channels. It puts letters into the sink, and gets them from the source:
 //
 //	putAlphabet → sink → producer ══ messages ══ consumer → source → readSlowly
-//
-// The watchdog w is not part of the protocol. It hands an actor the messages from its mailbox, and ends a run that is
-// stuck.
 
 import (
 	"math/rand/v2"
@@ -29,10 +26,24 @@ type request struct {
 // completed is the answer to a request when there are no more letters.
 type completed struct{}
 
+// messages yields an actor's messages as they arrive, until its system is closed.
+func (self *actor) messages(yield func(any) bool) {
+	for {
+		select {
+		case msg := <-self.mailbox:
+			if !yield(msg) {
+				return
+			}
+		case <-self.ctx.Done():
+			return
+		}
+	}
+}
+
 // produceByCount is the behavior of the producer. While it waits for the sink, it cannot answer messages. The actors
 // of the package never block like this.
-func produceByCount(self *actor, sink <-chan rune, w *watchdog) {
-	for msg := range w.messages(self) {
+func produceByCount(self *actor, sink <-chan rune) {
+	for msg := range self.messages {
 		r := msg.(request)
 		for range r.Count {
 			if letter, open := <-sink; open {
@@ -45,9 +56,9 @@ func produceByCount(self *actor, sink <-chan rune, w *watchdog) {
 }
 
 // consumeByCount is the behavior of the consumer. It blocks too, until the letter is taken from the source.
-func consumeByCount(self *actor, producer ref, source chan<- rune, w *watchdog) {
+func consumeByCount(self *actor, producer ref, source chan<- rune) {
 	self.tell(producer, request{self.ref, window})
-	for msg := range w.messages(self) {
+	for msg := range self.messages {
 		switch msg := msg.(type) {
 		case rune:
 			source <- msg
@@ -75,8 +86,8 @@ func putAlphabet(s *system) <-chan rune {
 	return sink
 }
 
-// readSlowly returns the letters from a source. It gives up when the system is stopped.
-func readSlowly(s *system, source <-chan rune) (got string) {
+// readSlowly returns the letters from a source. It gives up if none has come for a long time.
+func readSlowly(source <-chan rune) (got string) {
 	for {
 		select {
 		case letter, open := <-source:
@@ -85,7 +96,7 @@ func readSlowly(s *system, source <-chan rune) (got string) {
 			}
 			got += string(letter)
 			time.Sleep(10 * time.Millisecond)
-		case <-s.ctx.Done():
+		case <-time.After(patience):
 			return got + stuck
 		}
 	}
@@ -107,13 +118,11 @@ func streamByCount(loss float64) string {
 	left, right := newSystem("left"), newSystem("right")
 	defer left.close()
 	defer right.close()
-	w := newWatchdog(right.stop)
-	left.tell, right.tell = lossy(loss, 4, w.tellIn(right)), lossy(loss, 6, w.tellIn(left))
-
+	left.tell, right.tell = lossy(loss, 4, right.deliver), lossy(loss, 6, left.deliver)
 	sink, source := putAlphabet(left), make(chan rune)
-	producer := left.spawn("producer", func(self *actor) { produceByCount(self, sink, w) })
-	right.spawn("consumer", func(self *actor) { consumeByCount(self, producer, source, w) })
-	return readSlowly(right, source)
+	producer := left.spawn("producer", func(self *actor) { produceByCount(self, sink) })
+	right.spawn("consumer", func(self *actor) { consumeByCount(self, producer, source) })
+	return readSlowly(source)
 }
 
 func step2() (string, bool) {

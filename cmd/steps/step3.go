@@ -126,7 +126,7 @@ func step3() (string, bool) {
 	left, right := newSystem("left"), newSystem("right")
 	defer left.close()
 	defer right.close()
-	left.tell, right.tell = lossy(0.2, 4, right.tell), lossy(0.2, 6, left.tell) // as in step 2
+	left.tell, right.tell = lossy(0.2, 4, right.deliver), lossy(0.2, 6, left.deliver) // as in step 2
 	got := streamFrom(spawnProducer(left), right)
 	return got, got == alphabet
 }

@@ -64,6 +64,18 @@ func TestOneStep(t *testing.T) {
 	})
 }
 
+func TestREADMEShowsStep2(t *testing.T) {
+	readme, err := os.ReadFile("../../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	simulate(t, func(t *testing.T) {
+		if _, stdout, _ := runSteps("2"); !strings.Contains(string(readme), "$ go run ./cmd/steps 2\n"+stdout+"```") {
+			t.Errorf("the README does not show:\n%s", stdout)
+		}
+	})
+}
+
 func TestBadArguments(t *testing.T) {
 	for _, args := range [][]string{{"0"}, {"6"}, {"-1"}, {"two"}, {""}, {"-h"}, {"1", "2"}} {
 		status, stdout, stderr := runSteps(args...)
@@ -80,44 +92,6 @@ func TestUnexpectedResult(t *testing.T) {
 	if status != 1 || !strings.HasSuffix(stdout, "Arrived: xyz\n") || !strings.Contains(stderr, "not the expected") {
 		t.Errorf("status %d, output %q, error %q", status, stdout, stderr)
 	}
-}
-
-// The watchdog must notice every stream that is stuck, and must never speak too early.
-func TestWatchdog(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		endings := map[bool]int{}
-		for seed := range uint64(200) {
-			left, right := newSystem("left"), newSystem("right")
-			var isStuck atomic.Bool
-			w := newWatchdog(func() { isStuck.Store(true) })
-			slowly := func(tell func(ref, any)) func(ref, any) {
-				return func(to ref, msg any) {
-					time.Sleep(time.Second) // a busy machine
-					if isStuck.Load() {
-						t.Errorf("seed %d: %#v is sent, though the stream is said to be stuck", seed, msg)
-					}
-					tell(to, msg)
-				}
-			}
-			left.tell = slowly(lossy(0.07, 2*seed, w.tellIn(right)))
-			right.tell = slowly(lossy(0.07, 2*seed+1, w.tellIn(left)))
-			sink, source := putAlphabet(left), make(chan rune)
-			producer := left.spawn("producer", func(self *actor) { produceByCount(self, sink, w) })
-			right.spawn("consumer", func(self *actor) { consumeByCount(self, producer, source, w) })
-			giveUp := time.AfterFunc(time.Hour, right.stop)
-			got := readSlowly(right, source)
-			giveUp.Stop()
-			left.close()
-			right.close()
-			if strings.HasSuffix(got, stuck) != isStuck.Load() {
-				t.Errorf("seed %d: got %q, but the watchdog says stuck = %v", seed, got, isStuck.Load())
-			}
-			endings[isStuck.Load()]++
-		}
-		if endings[true] == 0 || endings[false] == 0 {
-			t.Errorf("want streams that are stuck and streams that are not, got %v", endings)
-		}
-	})
 }
 
 // unruly returns a tell function for one actor. It loses, repeats and reorders the messages that it delivers in s.
