@@ -111,6 +111,9 @@ func (p *producer) receive(from name, m message) {
 	if p.stopped != open || m.kind() == Unsubscribe {
 		p.replies[from] = say(StreamClosed)
 	}
+	if p.stopped != open {
+		p.refuseRival()
+	}
 }
 
 // A Subscribe makes the producer go back to position From, unless that has been acknowledged.
@@ -150,7 +153,8 @@ func (p *producer) admit(c name, m message) bool {
 	return false
 }
 
-// When the consumer demands elements, it is alive and keeps its place. So the one that waits is refused.
+// When the consumer demands elements, it is alive and keeps its place. So the one that waits is refused. It is
+// also refused when the producer stops.
 func (p *producer) refuseRival() {
 	if p.waiting != nobody && bug != "polite" {
 		p.replies[p.waiting], p.waiting = say(StreamRefused), nobody

@@ -5,9 +5,9 @@
 //	go run ./cmd/steps 3    runs one
 //
 // Each step sends the alphabet to a slow consumer, and prints what has arrived. Read step1.go to step5.go in order.
-// A few helpers that they share are at the end of main.go.
+// Then come back for the exercises. At its end, main.go has two helpers for steps 3 to 5.
 //
-// # Exercises
+// # Exercises, for after step 5
 //
 // Make the change, predict what will arrive, and run the step. Then undo the change. The function in brackets shows
 // what the package does.
@@ -20,7 +20,7 @@
 //     for? And what if that last acknowledgement is lost? [consumer.report]
 //  4. In streamFrom, use time.AfterFunc to spawn a second consumer after 30 milliseconds, with a name and a source of
 //     its own. Run step 3. What happens to the first consumer? [producer.handleOtherConsumer]
-//  5. In keepDirectory, believe what others say: set silent[host] to 0 for each host in a.Members. Run step 5. When is
+//  5. In keepDirectory, believe what others say: set silence[host] to 0 for each host in a.Members. Run step 5. When is
 //     the closed node unlisted now? [receptionist.receive]
 //
 // For more, cmd/model tries every order of events in a small stream, and has 16 mistakes to plant. Its flag -h lists
@@ -34,7 +34,6 @@ import (
 	"io"
 	"os"
 	"strconv"
-	"time"
 )
 
 var steps = []struct {
@@ -81,33 +80,14 @@ func run(args []string, stdout, stderr io.Writer) int {
 	return 0
 }
 
-// ---- Helpers for the steps
-
-const (
-	alphabet = "abcdefghijklmnopqrstuvwxyz"
-	stuck    = " ... stuck"
-	patience = 2 * time.Second // a step gives up when it has waited this long
-)
-
-// spawnProducer starts the producer of step 3, with the alphabet in its sink.
+// spawnProducer starts the producer of step3.go, and gives it the alphabet.
 func spawnProducer(s *system) ref {
 	return s.spawn("producer", func(self *actor) { produce(self, putAlphabet(s)) })
 }
 
-// streamFrom starts the consumer of step 3, and returns the letters from its source.
+// streamFrom starts the consumer of step3.go, and returns the letters that it gets.
 func streamFrom(producer ref, s *system) string {
 	source := make(chan rune)
 	s.spawn("consumer", func(self *actor) { consume(self, producer, source) })
 	return readSlowly(source)
-}
-
-// eventually checks a condition at every heartbeat, and reports whether it has become true in time.
-func eventually(condition func() bool) bool {
-	for range patience / heartbeat {
-		if condition() {
-			return true
-		}
-		time.Sleep(heartbeat)
-	}
-	return false
 }

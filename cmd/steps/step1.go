@@ -11,7 +11,10 @@ import (
 	"sync"
 )
 
-const mailboxSize = 8
+const (
+	alphabet    = "abcdefghijklmnopqrstuvwxyz"
+	mailboxSize = 8
+)
 
 // A ref is the address of an actor: where its system is, and its name there.
 type ref struct{ Host, Name string }
@@ -80,7 +83,7 @@ func step1() (got string, asExpected bool) {
 		}
 		close(pushed)
 	})
-	s.close()
+	s.close() // waits until both have finished
 	return got, len(got) < len(alphabet)
 }
 

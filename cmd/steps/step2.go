@@ -5,7 +5,7 @@ package main
 // In step 1, the mailbox overflowed. Only the consumer knows how much it can take, so now it says so. It demands a few
 // letters, and then one more for each that is used. The producer sends nothing else. This is called back pressure.
 //
-// The rest of the program sees only two channels. It puts letters into the sink, and gets them from the source:
+// The rest of the program sees two channels, named from its own point of view: a sink to fill, and a source to read.
 //
 //	putAlphabet → sink → producer ══ messages ══ consumer → source → readSlowly
 
@@ -15,7 +15,11 @@ import (
 	"time"
 )
 
-const window = 4 // how many letters the consumer has room for
+const (
+	window   = 4               // how many letters the consumer has room for
+	patience = 2 * time.Second // a step gives up when it has waited this long
+	stuck    = " ... stuck"
+)
 
 // A request demands Count more letters.
 type request struct {
@@ -102,8 +106,8 @@ func readSlowly(source <-chan rune) (got string) {
 	}
 }
 
-// lossy wraps the tell function of one actor, so that it loses a share of the messages, as a network can. The losses
-// are random, but the same in every run.
+// lossy wraps a function that sends messages, so that it loses a share of them, as a network can. The losses are
+// random, but the same in every run with the same randomSeed.
 func lossy(share float64, randomSeed uint64, tell func(ref, any)) func(ref, any) {
 	random := rand.New(rand.NewPCG(randomSeed, 0))
 	return func(to ref, msg any) {
@@ -118,7 +122,8 @@ func streamByCount(loss float64) string {
 	left, right := newSystem("left"), newSystem("right")
 	defer left.close()
 	defer right.close()
-	left.tell, right.tell = lossy(loss, 4, right.deliver), lossy(loss, 6, left.deliver)
+	left.tell = lossy(loss, 4, right.deliver) // 4 and 6 are random seeds
+	right.tell = lossy(loss, 6, left.deliver)
 	sink, source := putAlphabet(left), make(chan rune)
 	producer := left.spawn("producer", func(self *actor) { produceByCount(self, sink) })
 	right.spawn("consumer", func(self *actor) { consumeByCount(self, producer, source) })

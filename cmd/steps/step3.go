@@ -67,7 +67,7 @@ func produce(self *actor, sink <-chan rune) {
 					pending, acked = pending[m.Received-acked:], m.Received
 				}
 			}
-		case <-tick: // if the latest message was lost, this one shows the gap
+		case <-tick: // say how far the stream is, without letters; if the latest ones were lost, that shows the gap
 			if ended {
 				self.tell(consumer, StreamCompleted{sent})
 			} else if consumer != (ref{}) {
@@ -79,7 +79,7 @@ func produce(self *actor, sink <-chan rune) {
 	}
 }
 
-// consume is the behavior of the consumer. Whatever happens, it then tells the producer how far it is.
+// consume is the behavior of the consumer. It tells the producer how far it is, at the start and after every event.
 func consume(self *actor, producer ref, source chan<- rune) {
 	var (
 		subscribed bool   // the producer has answered, and its latest message has shown no gap
@@ -105,14 +105,13 @@ func consume(self *actor, producer ref, source chan<- rune) {
 		case msg := <-self.mailbox:
 			switch m := msg.(type) {
 			case StreamElement:
-				subscribed = m.Seq <= received
+				subscribed = m.Seq <= received // false after a gap, so the consumer subscribes again
 				if until := m.Seq + len(m.Elements); subscribed && until > received {
 					ready = append(ready, m.Elements[received-m.Seq:]...) // skip the letters that it has already
 					received = until
 				}
 			case StreamCompleted:
-				subscribed = m.Seq <= received
-				ended = subscribed
+				subscribed, ended = m.Seq <= received, m.Seq == received // the end counts only without a gap
 			}
 		case <-tick:
 		case <-self.ctx.Done():

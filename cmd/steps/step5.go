@@ -32,24 +32,24 @@ type directory struct{ sync.Map }
 
 // keepDirectory is the behavior of a receptionist.
 func keepDirectory(self *actor, d *directory, seed string, services map[string]ref) {
-	contacts := map[string]bool{seed: true} // these get announcements; the package drops them after a long silence
-	silent := map[string]int{}              // for each host in the directory, the heartbeats since its announcement
+	contacts := map[string]bool{seed: true} // every host that this node has heard of; they all get announcements
+	silence := map[string]int{}             // for each host in the directory, the heartbeats since its announcement
 	tick := time.Tick(heartbeat)
 	for {
 		select {
 		case msg := <-self.mailbox:
 			a := msg.(announcement)
 			d.Store(a.From, a.Services)
-			silent[a.From] = 0
+			silence[a.From] = 0
 			contacts[a.From] = true
 			for _, host := range a.Members { // this is how nodes that share only a seed find each other
 				contacts[host] = true
 			}
 		case <-tick:
 			var members []string
-			for host := range silent {
-				if silent[host]++; silent[host] > unlistAfter {
-					delete(silent, host)
+			for host := range silence {
+				if silence[host]++; silence[host] > unlistAfter {
+					delete(silence, host)
 					d.Delete(host)
 				} else {
 					members = append(members, host)
@@ -80,12 +80,23 @@ func (d *directory) lookup(name string) (ref, bool) {
 	return ref{}, false
 }
 
+// eventually checks a condition at every heartbeat, and reports whether it has become true in time.
+func eventually(condition func() bool) bool {
+	for waited := time.Duration(0); waited < patience; waited += heartbeat {
+		if condition() {
+			return true
+		}
+		time.Sleep(heartbeat)
+	}
+	return false
+}
+
 func step5() (string, bool) {
 	seed, left, right := startNode(), startNode(), startNode()
 	defer seed.close()
 	defer left.close()
 	defer right.close()
-	spawnReceptionist(seed.system, seed.host, nil)
+	spawnReceptionist(seed.system, seed.host, nil) // the seed is an ordinary node, here without services
 	spawnReceptionist(left.system, seed.host, map[string]ref{"letters": spawnProducer(left.system)})
 	d := spawnReceptionist(right.system, seed.host, nil)
 
