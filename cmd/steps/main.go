@@ -37,9 +37,9 @@ import (
 )
 
 var steps = []struct {
-	tries string
-	run   func() (got string, asExpected bool)
-	shows string
+	attempt string
+	run     func() (got string, asExpected bool)
+	lesson  string
 }{
 	{"The producer pushes the alphabet to a slow consumer.", step1,
 		"The mailbox has overflowed. A producer must not send more than the consumer can take."},
@@ -68,14 +68,14 @@ func run(args []string, stdout, stderr io.Writer) int {
 	}
 	for n := first; n <= last; n++ {
 		step := steps[n-1]
-		fmt.Fprintf(stdout, "Step %d. %s\n", n, step.tries)
+		fmt.Fprintf(stdout, "Step %d. %s\n", n, step.attempt)
 		got, asExpected := step.run()
 		fmt.Fprintf(stdout, "  Arrived: %s\n", got)
 		if !asExpected {
 			fmt.Fprintf(stderr, "steps: this is not the expected result of step %d\n", n)
 			return 1
 		}
-		fmt.Fprintf(stdout, "  %s\n", step.shows)
+		fmt.Fprintf(stdout, "  %s\n", step.lesson)
 	}
 	return 0
 }

@@ -83,7 +83,7 @@ func step1() (got string, asExpected bool) {
 		}
 		close(pushed)
 	})
-	s.close() // waits until both have finished
+	s.close() // these two ignore the request to stop, so this waits until they have finished
 	return got, len(got) < len(alphabet)
 }
 

@@ -74,7 +74,7 @@ func consumeByCount(self *actor, producer ref, source chan<- rune) {
 	}
 }
 
-// putAlphabet returns a sink, and starts a goroutine that puts the letters into it.
+// putAlphabet starts a goroutine that fills a sink with the letters, and returns the producer's end of that sink.
 func putAlphabet(s *system) <-chan rune {
 	sink := make(chan rune)
 	s.running.Go(func() {

@@ -59,8 +59,8 @@ func produce(self *actor, sink <-chan rune) {
 			switch m := msg.(type) {
 			case Subscribe:
 				consumer = m.Consumer
-				from := max(m.From, acked) // a late message may ask for letters that are forgotten
-				self.tell(consumer, StreamElement{from, pending[from-acked:]})
+				from := max(m.From, acked)                                     // a late message may ask for letters that are forgotten
+				self.tell(consumer, StreamElement{from, pending[from-acked:]}) // the first answer has no letters
 			case StreamDemand:
 				demand = max(demand, m.Demand)
 				if m.Received > acked {
@@ -111,7 +111,8 @@ func consume(self *actor, producer ref, source chan<- rune) {
 					received = until
 				}
 			case StreamCompleted:
-				subscribed, ended = m.Seq <= received, m.Seq == received // the end counts only without a gap
+				gap := m.Seq > received
+				subscribed, ended = !gap, !gap
 			}
 		case <-tick:
 		case <-self.ctx.Done():
@@ -126,7 +127,7 @@ func step3() (string, bool) {
 	defer left.close()
 	defer right.close()
 	left.tell, right.tell = lossy(0.2, 4, right.deliver), lossy(0.2, 6, left.deliver) // as in step 2
-	got := streamFrom(spawnProducer(left), right)
+	got := streamFrom(spawnProducer(left), right)                                     // both are in main.go; they spawn consume and produce
 	return got, got == alphabet
 }
 

@@ -23,7 +23,6 @@ import (
 	"time"
 )
 
-// An envelope is what travels on a connection.
 type envelope struct {
 	To  ref
 	Msg any
@@ -84,7 +83,8 @@ func (n *node) write(host string, outbox <-chan envelope) error {
 		return err
 	}
 	defer conn.Close()
-	defer context.AfterFunc(n.ctx, func() { conn.Close() })() // interrupts Encode when the node closes
+	unregister := context.AfterFunc(n.ctx, func() { conn.Close() }) // interrupts Encode when the node closes
+	defer unregister()
 	encoder := gob.NewEncoder(conn)
 	for {
 		select {
@@ -115,7 +115,8 @@ func (n *node) accept(listener net.Listener) {
 // read delivers some messages from a connection, and then cuts it.
 func (n *node) read(conn net.Conn, cutAfter int) {
 	defer conn.Close()
-	defer context.AfterFunc(n.ctx, func() { conn.Close() })() // interrupts Decode when the node closes
+	unregister := context.AfterFunc(n.ctx, func() { conn.Close() }) // interrupts Decode when the node closes
+	defer unregister()
 	decoder := gob.NewDecoder(conn)
 	for range cutAfter {
 		var e envelope

@@ -42,7 +42,7 @@ func keepDirectory(self *actor, d *directory, seed string, services map[string]r
 			d.Store(a.From, a.Services)
 			silence[a.From] = 0
 			contacts[a.From] = true
-			for _, host := range a.Members { // this is how nodes that share only a seed find each other
+			for _, host := range a.Members { // contact them; they are listed only when they answer themselves
 				contacts[host] = true
 			}
 		case <-tick:
@@ -70,14 +70,14 @@ func spawnReceptionist(s *system, seed string, services map[string]ref) *directo
 	return d
 }
 
-// lookup returns an actor that provides a service. Lookups are local: they need no network call.
-func (d *directory) lookup(name string) (ref, bool) {
+// lookup returns an actor that provides a service, or the zero ref. Lookups are local: they need no network call.
+func (d *directory) lookup(name string) ref {
 	for _, services := range d.Range {
 		if provider, found := services.(map[string]ref)[name]; found {
-			return provider, true
+			return provider
 		}
 	}
-	return ref{}, false
+	return ref{}
 }
 
 // eventually checks a condition at every heartbeat, and reports whether it has become true in time.
@@ -101,11 +101,7 @@ func step5() (string, bool) {
 	d := spawnReceptionist(right.system, seed.host, nil)
 
 	var producer ref
-	isListed := func() (found bool) {
-		producer, found = d.lookup("letters")
-		return found
-	}
-	if !eventually(isListed) {
+	if !eventually(func() bool { producer = d.lookup("letters"); return producer != ref{} }) {
 		return "nothing, as the producer is not listed", false
 	}
 	got := streamFrom(producer, right.system)
@@ -113,7 +109,7 @@ func step5() (string, bool) {
 	result := fmt.Sprintf("%s, though %d connections were cut. ", got, cuts)
 
 	left.close()
-	if !eventually(func() bool { return !isListed() }) {
+	if !eventually(func() bool { return d.lookup("letters") == ref{} }) {
 		return result + "The closed node stays listed.", false
 	}
 	return result + "The closed node is unlisted.", got == alphabet && cuts > 0

@@ -225,7 +225,7 @@ func TestReceptionists(t *testing.T) {
 			t.Helper()
 			time.Sleep((unlistAfter + 2) * heartbeat)
 			for range 100 { // the answer must not flicker between two heartbeats
-				if got, _ := d.lookup("letters"); got != want {
+				if got := d.lookup("letters"); got != want {
 					t.Fatalf("%s: got %v, want %v", when, got, want)
 				}
 				time.Sleep(heartbeat / 4)
@@ -234,7 +234,7 @@ func TestReceptionists(t *testing.T) {
 		check("before the seed starts", ref{})
 		spawnReceptionist(systems["seed"], "seed", nil)
 		check("after the seed has started", producer)
-		if got, found := d.lookup("numbers"); found {
+		if got := d.lookup("numbers"); got != (ref{}) {
 			t.Errorf("an unknown service is found at %v", got)
 		}
 		systems["seed"].close()
