@@ -31,14 +31,14 @@ type request struct {
 type completed struct{}
 
 // messages yields an actor's messages as they arrive, until its system is closed.
-func (self *actor) messages(yield func(any) bool) {
+func (a *actor) messages(yield func(any) bool) {
 	for {
 		select {
-		case msg := <-self.mailbox:
+		case msg := <-a.mailbox:
 			if !yield(msg) {
 				return
 			}
-		case <-self.ctx.Done():
+		case <-a.ctx.Done():
 			return
 		}
 	}
