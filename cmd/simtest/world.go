@@ -1,5 +1,5 @@
 // Package simtest helps to test casty. It runs systems on a simulated network in simulated time, and has actors,
-// streams and checks for such tests.
+// streams and checks for such tests. [RunScenario] runs a stream under random faults; promises.go says what it checks.
 package simtest
 
 import (
