@@ -31,12 +31,23 @@ func writeCertificates(dir string, names []string, out *console) error {
 	if err != nil {
 		return err
 	}
+	var issued []tls.Certificate
+	for _, name := range names { // verify them all before writing any
+		certificate, err := issue(name, ca)
+		if err != nil {
+			return fmt.Errorf("certificate for %q: %w", name, err)
+		}
+		if err := verify(certificate.Leaf, ca.Leaf); err != nil {
+			return unusableAuthority(dir, err)
+		}
+		issued = append(issued, certificate)
+	}
 	caFile, _ := certificateFiles(dir, "ca")
-	for _, name := range names {
-		if _, err := issue(dir, name, ca); err != nil {
+	for i, name := range names {
+		file, keyFile := certificateFiles(dir, name)
+		if err := writeKeyPair(file, keyFile, issued[i]); err != nil {
 			return err
 		}
-		file, keyFile := certificateFiles(dir, name)
 		out.print(fmt.Sprintf("-tls-ca %s -tls-cert %s -tls-key %s", caFile, file, keyFile))
 	}
 	return nil
@@ -50,18 +61,26 @@ func certificateFiles(dir, name string) (certificate, key string) {
 func authority(dir string) (tls.Certificate, error) {
 	file, keyFile := certificateFiles(dir, "ca")
 	if missing(file) && missing(keyFile) {
-		return issue(dir, "ca", tls.Certificate{})
+		ca, err := issue("ca", tls.Certificate{})
+		if err != nil {
+			return ca, err
+		}
+		return ca, writeKeyPair(file, keyFile, ca)
 	}
 	ca, err := readKeyPair(file, keyFile)
 	if err == nil {
 		err = checkAuthority(ca.Leaf)
 	}
 	if err != nil {
-		return ca, fmt.Errorf("cannot use the authority in %s: %w\n"+
-			"For a new authority, run this command with another -dir, and with the -names of\n"+
-			"all processes: old and new certificates do not work together", dir, err)
+		return ca, unusableAuthority(dir, err)
 	}
 	return ca, nil
+}
+
+func unusableAuthority(dir string, reason error) error {
+	return fmt.Errorf("cannot use the authority in %s: %w\n"+
+		"For a new authority, run this command with another -dir, and with the -names of\n"+
+		"all processes: old and new certificates do not work together", dir, reason)
 }
 
 func missing(file string) bool {
@@ -82,9 +101,26 @@ func checkAuthority(ca *x509.Certificate) error {
 	return nil
 }
 
-// issue writes a certificate and its private key. The certificate is valid for a year, but no
+// verify checks a certificate as peers will, which fails if the authority is restricted to other names
+// or uses. A node both accepts connections and dials, so it needs a certificate for both.
+func verify(certificate, ca *x509.Certificate) error {
+	roots := x509.NewCertPool()
+	roots.AddCert(ca)
+	for _, role := range []struct {
+		name  string
+		usage x509.ExtKeyUsage
+	}{{"server", x509.ExtKeyUsageServerAuth}, {"client", x509.ExtKeyUsageClientAuth}} {
+		options := x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{role.usage}}
+		if _, err := certificate.Verify(options); err != nil {
+			return fmt.Errorf("it cannot certify %q as a %s: %w", certificate.Subject.CommonName, role.name, err)
+		}
+	}
+	return nil
+}
+
+// issue creates a certificate and its private key. The certificate is valid for a year, but no
 // longer than the authority's. Without an authority, it becomes one.
-func issue(dir, name string, ca tls.Certificate) (issued tls.Certificate, err error) {
+func issue(name string, ca tls.Certificate) (issued tls.Certificate, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return issued, err
@@ -95,7 +131,7 @@ func issue(dir, name string, ca tls.Certificate) (issued tls.Certificate, err er
 		NotBefore:    time.Now().Add(-time.Hour), // clocks differ
 		NotAfter:     time.Now().AddDate(1, 0, 0),
 		KeyUsage:     x509.KeyUsageDigitalSignature,
-		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}, // a node dials, too
+		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
 	if ip := net.ParseIP(name); ip != nil {
 		certificate.IPAddresses = []net.IP{ip}
@@ -112,18 +148,8 @@ func issue(dir, name string, ca tls.Certificate) (issued tls.Certificate, err er
 	if err != nil {
 		return issued, err
 	}
-	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return issued, err
-	}
-	file, keyFile := certificateFiles(dir, name)
-	if err := writePEM(file, "CERTIFICATE", der); err != nil {
-		return issued, err
-	}
-	if err := writePEM(keyFile, "PRIVATE KEY", keyDER); err != nil {
-		return issued, err
-	}
-	return readKeyPair(file, keyFile)
+	leaf, err := x509.ParseCertificate(der)
+	return tls.Certificate{Leaf: leaf, PrivateKey: key}, err
 }
 
 // tlsFiles are the values of the -tls flags.

@@ -15,10 +15,10 @@ import (
 	"time"
 )
 
-// certify runs the command certificates for one name.
-func certify(t *testing.T, dir, name string) (status int, output string) {
+// certify runs the command certificates for a list of names.
+func certify(t *testing.T, dir, names string) (status int, output string) {
 	var out bytes.Buffer
-	status = run(t.Context(), []string{"certificates", "-dir", dir, "-names", name}, &out, &out)
+	status = run(t.Context(), []string{"certificates", "-dir", dir, "-names", names}, &out, &out)
 	return status, out.String()
 }
 
@@ -49,7 +49,8 @@ func changeAuthority(change func(*x509.Certificate)) func(dir string) error {
 	}
 }
 
-// An authority that cannot sign is an error that says what to do. No file is written.
+// An authority whose certificates would not work is an error that says what to do. No file is written,
+// not even for the names that the authority can certify.
 func TestUnusableAuthority(t *testing.T) {
 	for want, spoil := range map[string]func(dir string) error{
 		"expired at":   changeAuthority(func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }),
@@ -58,6 +59,15 @@ func TestUnusableAuthority(t *testing.T) {
 		"to sign":      changeAuthority(func(c *x509.Certificate) { c.IsCA, c.MaxPathLen = false, 0 }),
 		"ca.pem: ":     func(dir string) error { return os.Remove(filepath.Join(dir, "ca.pem")) },
 		"ca-key.pem: ": func(dir string) error { return os.Remove(filepath.Join(dir, "ca-key.pem")) },
+		`"second" as a client`: changeAuthority(func(c *x509.Certificate) {
+			c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+		}),
+		`"second" as a server`: changeAuthority(func(c *x509.Certificate) {
+			c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
+		}),
+		`"third" is not permitted`: changeAuthority(func(c *x509.Certificate) {
+			c.PermittedDNSDomains = []string{"second"}
+		}),
 		"does not match": func(dir string) error {
 			return os.Rename(filepath.Join(dir, "first.pem"), filepath.Join(dir, "ca.pem"))
 		},
@@ -67,12 +77,36 @@ func TestUnusableAuthority(t *testing.T) {
 			t.Fatal(err)
 		}
 		before, _ := fs.Glob(os.DirFS(dir), "*")
-		status, output := certify(t, dir, "second")
+		status, output := certify(t, dir, "second,third")
 		if status != 1 || !strings.Contains(output, want) || !strings.Contains(output, "another -dir") {
 			t.Errorf("%s: exit status %d: %s", want, status, output)
 		}
 		if after, _ := fs.Glob(os.DirFS(dir), "*"); !slices.Equal(before, after) {
 			t.Errorf("%s: the files were %v, and are %v", want, before, after)
 		}
+	}
+}
+
+// A restricted authority still certifies the names that it may.
+func TestRestrictedAuthority(t *testing.T) {
+	dir := certified(t)
+	restrict := changeAuthority(func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"example.com"} })
+	if err := restrict(dir); err != nil {
+		t.Fatal(err)
+	}
+	if status, output := certify(t, dir, "node.example.com"); status != 0 {
+		t.Error(output)
+	}
+}
+
+// If the key cannot be written, the certificate is of no use.
+func TestNoCertificateWithoutKey(t *testing.T) {
+	dir := certified(t)
+	file, _ := certificateFiles(dir, "first")
+	if err := os.Remove(file); err != nil {
+		t.Fatal(err)
+	}
+	if status, output := certify(t, dir, "first"); status != 1 || !missing(file) {
+		t.Errorf("exit status %d, and the certificate is missing: %v: %s", status, missing(file), output)
 	}
 }

@@ -1,14 +1,14 @@
 package main
 
 import (
-	"bytes"
 	"crypto/tls"
-	"encoding/binary"
+	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
-	"unicode/utf16"
+	"slices"
+	"unicode"
 )
 
 // readKeyPair is like tls.LoadX509KeyPair, but reads the files with readPEM.
@@ -24,29 +24,27 @@ func readKeyPair(file, keyFile string) (tls.Certificate, error) {
 	return tls.X509KeyPair(certificate, key)
 }
 
-// readPEM returns the text of a file in UTF-8, without byte order marks. Windows editors begin a file
-// with one, and package pem skips a block that follows it. Files that have been joined have several.
+// readPEM reads a PEM file, which Windows editors may have saved in UTF-16 or with a byte order mark.
+// PEM is ASCII, so dropping all zero and non-ASCII bytes decodes each of these, even in a file that was
+// joined from parts with different encodings.
 func readPEM(name string) ([]byte, error) {
 	text, err := os.ReadFile(name)
-	if err != nil {
-		return nil, err
-	}
-	switch {
-	case bytes.HasPrefix(text, []byte{0xff, 0xfe}):
-		text = fromUTF16(text, binary.LittleEndian)
-	case bytes.HasPrefix(text, []byte{0xfe, 0xff}):
-		text = fromUTF16(text, binary.BigEndian)
-	}
-	return bytes.ReplaceAll(text, []byte("\ufeff"), nil), nil
+	return slices.DeleteFunc(text, func(b byte) bool { return b == 0 || b > unicode.MaxASCII }), err
 }
 
-// fromUTF16 converts text to UTF-8.
-func fromUTF16(text []byte, order binary.ByteOrder) []byte {
-	units := make([]uint16, len(text)/2)
-	for i := range units {
-		units[i] = order.Uint16(text[2*i:])
+// writeKeyPair writes a certificate and its private key to new files: both, or neither.
+func writeKeyPair(file, keyFile string, pair tls.Certificate) error {
+	key, err := x509.MarshalPKCS8PrivateKey(pair.PrivateKey)
+	if err != nil {
+		return err
 	}
-	return []byte(string(utf16.Decode(units)))
+	if err := writePEM(file, "CERTIFICATE", pair.Leaf.Raw); err != nil {
+		return err
+	}
+	if err := writePEM(keyFile, "PRIVATE KEY", key); err != nil {
+		return errors.Join(err, os.Remove(file))
+	}
+	return nil
 }
 
 // writePEM writes a new file.

@@ -8,19 +8,27 @@ import (
 	"testing"
 )
 
-// PEM files work in each encoding in which Windows saves text.
+// encodings are those in which Windows saves text.
+var encodings = map[string]encoding{
+	"ASCII":    {"", "$0"},
+	"UTF-8":    {"\xef\xbb\xbf", "$0"},
+	"UTF-16LE": {"\xff\xfe", "$0\x00"},
+	"UTF-16BE": {"\xfe\xff", "\x00$0"},
+}
+
+type encoding struct{ mark, character string }
+
+func (e encoding) encode(text string) string {
+	text = strings.ReplaceAll(text, "\n", "\r\n")
+	return e.mark + regexp.MustCompile(`(?s).`).ReplaceAllString(text, e.character)
+}
+
+// PEM files work in each encoding.
 func TestByteOrderMark(t *testing.T) {
-	for name, encoding := range map[string]struct{ mark, character string }{
-		"UTF-8":    {"\xef\xbb\xbf", "$0"},
-		"UTF-16LE": {"\xff\xfe", "$0\x00"},
-		"UTF-16BE": {"\xfe\xff", "\x00$0"},
-	} {
+	for name, encoding := range encodings {
 		dir := certified(t)
 		for _, file := range []string{"ca.pem", "ca-key.pem", "first.pem", "first-key.pem"} {
-			edit(t, filepath.Join(dir, file), func(text string) string {
-				text = strings.ReplaceAll(text, "\n", "\r\n")
-				return encoding.mark + regexp.MustCompile(`(?s).`).ReplaceAllString(text, encoding.character)
-			})
+			edit(t, filepath.Join(dir, file), encoding.encode)
 		}
 		if status, output := certify(t, dir, "second"); status != 0 {
 			t.Errorf("%s: %s", name, output)
@@ -33,18 +41,17 @@ func TestByteOrderMark(t *testing.T) {
 	}
 }
 
-// Files that have been joined have a mark in the middle. It must not hide the certificate after it.
+// A file that was joined from two others yields both certificates, whatever their encodings.
 func TestJoinedFiles(t *testing.T) {
-	dir := certified(t)
-	files := tlsFiles{ca: filepath.Join(dir, "ca.pem")}
-	files.cert, files.key = certificateFiles(dir, "first")
-	edit(t, files.cert, func(text string) string { return strings.Repeat("\ufeff"+text, 2) })
-	config, err := files.config()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n := len(config.Certificates[0].Certificate); n != 2 {
-		t.Errorf("%d certificates, want 2", n)
+	for firstName, first := range encodings {
+		for secondName, second := range encodings {
+			file, keyFile := certificateFiles(certified(t), "first")
+			edit(t, file, func(text string) string { return first.encode(text) + second.encode(text) })
+			pair, err := readKeyPair(file, keyFile)
+			if n := len(pair.Certificate); n != 2 {
+				t.Errorf("%s, then %s: %d certificates, want 2: %v", firstName, secondName, n, err)
+			}
+		}
 	}
 }
 
