@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"net"
 	"strings"
 	"sync"
@@ -16,14 +15,20 @@ import (
 
 // everything runs three nodes and the client. Each has a casty.System of its own.
 func (p *program) everything(ctx context.Context, args []string) error {
-	client := clientConfig{sensors: len(sensors), start: time.Minute, lost: 30 * time.Second, out: p.out}
+	client := clientConfig{sensors: len(sensors), start: time.Minute, lost: 30 * time.Second,
+		grace: 2 * time.Second, show: p.showReading, out: p.out}
 	var cutter simnet.Cutter
 	p.flags.DurationVar(&cutter.After, "cut", 0, "cut every connection when it has lasted for this `time`")
 	p.sensorFlags(100 * time.Millisecond)
 	p.clientFlags(&client)
 	p.systemFlags()
 	if err := p.parse(args, `Runs three nodes and the client in one process. They talk over TCP.
-To run only a part of that, put its name first:
+
+Without any flag, it shows back pressure: the client is busy for a moment, its
+window is 2 readings, and each sensor buffers 2 instead of 16. With any flag,
+the client is never busy, and the defaults below apply.
+
+To run only one part, put its name first:
 
   pipeline node          offers the readings of a sensor as a stream
   pipeline client        receives the readings of all sensors
@@ -47,14 +52,20 @@ To run only a part of that, put its name first:
 
 	ctx, fail := context.WithCancelCause(ctx) // the first failure ends everything
 	defer fail(nil)
+	if p.flags.NFlag() == 0 {
+		p.showBackPressure(ctx, &client)
+	}
+	nodesCtx, stopNodes := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopNodes()
 	var nodes sync.WaitGroup
 	for i, sensor := range sensors {
-		node := nodeConfig{system: system, nodes: len(sensors), sensor: sensor.Name, readings: p.measure(ctx, sensor), out: p.out}
+		node := nodeConfig{system: system, nodes: len(sensors), sensor: sensor.Name,
+			buffer: p.buffer, readings: p.measure(nodesCtx, sensor), out: p.out}
 		if i == 0 {
 			node.system.Listener, node.monitor = seed, p.showAlert
 		}
 		nodes.Go(func() {
-			if err := runNode(ctx, node); err != nil {
+			if err := runNode(nodesCtx, node); err != nil {
 				fail(err)
 			}
 		})
@@ -65,6 +76,7 @@ To run only a part of that, put its name first:
 	if err := errors.Join(total.err, err); err != nil {
 		fail(err)
 	}
+	context.AfterFunc(ctx, stopNodes) // not earlier, as an interrupted client still needs the monitor
 	nodes.Wait()
 	if cutter.After > 0 {
 		p.out.print(fmt.Sprintf("%d connections were cut", cutter.Cuts()))
@@ -78,7 +90,7 @@ To run only a part of that, put its name first:
 }
 
 func (p *program) node(ctx context.Context, args []string) (err error) {
-	cfg := nodeConfig{out: p.out}
+	cfg := nodeConfig{buffer: p.buffer, out: p.out}
 	address := p.flags.String("address", "127.0.0.1:25520", "the `host:port` that others dial")
 	bind := p.flags.String("bind", "", "the `host:port` to listen on, if it is not the address")
 	seeds := p.flags.String("seeds", "", "the nodes to contact first, as `host:port,...`")
@@ -112,7 +124,7 @@ client has received all of them.`); err != nil {
 }
 
 func (p *program) client(ctx context.Context, args []string) (err error) {
-	cfg := clientConfig{out: p.out}
+	cfg := clientConfig{grace: 5 * time.Second, show: p.showReading, out: p.out}
 	seeds := p.flags.String("seeds", "127.0.0.1:25520", "the nodes to contact first, as `host:port,...`")
 	patience := p.flags.Duration("patience", 0, "the `time` to wait for the sensors at the start (default: no limit), and for\n"+
 		"a sensor or monitor that does not answer (default 30s)")
@@ -122,7 +134,8 @@ func (p *program) client(ctx context.Context, args []string) (err error) {
 	p.systemFlags()
 	if err := p.parse(args, `Runs the client, which receives the readings of all sensors, and sends the
 monitor an alert for each anomaly. One of the nodes has the monitor. If you
-interrupt the client, the next one receives the rest.`); err != nil {
+interrupt the client, it takes up to 5s to deliver its last alerts, and the next
+client receives the rest of the readings.`); err != nil {
 		return err
 	}
 	if cfg.system, err = p.system(*seeds); err != nil {
@@ -138,9 +151,9 @@ interrupt the client, the next one receives the rest.`); err != nil {
 		p.out.print(fmt.Sprintf("%d anomalies found, and the monitor has an alert for each", total.anomalies))
 	}
 	if ctx.Err() != nil && total.err != nil && !cfg.cancel {
-		p.out.say("client", "leaves the rest to the next client")
+		p.out.say("client", "is leaving the rest to the next client")
 	}
-	return errors.Join(total.err, err)
+	return errors.Join(total.err, err, context.Cause(ctx))
 }
 
 func (p *program) certificates(args []string) error {
@@ -153,28 +166,7 @@ The first time, it also creates the authority that signs them.`); err != nil {
 	return writeCertificates(*dir, strings.Split(*names, ","), p.out)
 }
 
-// measure returns the readings of a sensor. The loop over them calls Put, so measure can tell for how
-// long Put has waited.
-func (p *program) measure(ctx context.Context, sensor Sensor) iter.Seq[SensorReading] {
-	return func(yield func(SensorReading) bool) {
-		var waited time.Duration
-		for reading := range sensor.measure(ctx, p.readings, p.interval, p.random) {
-			silence := time.AfterFunc(silent, func() {
-				p.out.say("node", "%v: Put has waited for %v, as no client has asked for more", sensor, silent)
-			})
-			start := time.Now()
-			more := yield(reading)
-			silence.Stop()
-			if !more {
-				return
-			}
-			waited += time.Since(start)
-			p.pushed.Add(1)
-		}
-		p.out.say("node", "%v: all %d readings are in the stream; Put waited for %v",
-			sensor, p.readings, waited.Round(time.Millisecond))
-	}
-}
+func (p *program) showReading(reading SensorReading) { p.out.say("reading", "%v", reading) }
 
 func (p *program) showAlert(alert Alert) {
 	p.out.say("alert", "%v", alert)

@@ -28,7 +28,12 @@ type program struct {
 	trace    bool
 	tls      tlsFiles
 
-	pushed, alerts atomic.Int64 // count the readings that nodes have put into streams, and the alerts that the monitor has received
+	buffer  int           // how many readings a sensor's sink holds
+	longPut time.Duration // a Put that waits for this long is reported
+
+	pushed  atomic.Int64 // the readings that the sensors have put into streams
+	waiting atomic.Int64 // the sensors that are waiting in a long Put
+	alerts  atomic.Int64 // the alerts that the monitor has received
 }
 
 // A usageError is a mistake in the command line.

@@ -1,29 +1,33 @@
-// Pipeline is a small distributed program that uses casty. Sensors on three nodes measure
-// something. A client, which is not part of the cluster, finds them and receives their readings.
-// For each anomaly, it sends an alert back to a monitor on one of the nodes.
+// Pipeline is a small distributed program that uses casty. Each of three nodes has a sensor, and offers
+// its readings as a stream. A client outside the cluster finds the sensors and consumes their streams.
+// Whenever a reading is too high, the client streams an alert back to a monitor on one of the nodes.
 //
 //	node  sensor-temp      ──readings──▶  client  ──alerts──▶  monitor  (on one of the nodes)
 //	node  sensor-humidity  ──readings──▶
 //	node  sensor-pressure  ──readings──▶
 //
-// Read messages.go first, then node.go, client.go and monitor.go. These are the example. The other
-// files deal with flags, certificates and output, and can be skipped.
+// The example is in messages.go, node.go, client.go and monitor.go, which are best read in that order.
+// You can skip the other files, which deal with flags, interruptions, certificates and output.
 //
-// This runs all of it in one process, over TCP:
+// This command runs the nodes and the client in one process, where they talk over TCP:
 //
 //	go run ./cmd/pipeline
 //
-// Its flags show casty at work. This draws every message of the streams:
+// It shows back pressure. For a moment the client is busy and asks for no more readings, so the sensors'
+// buffers fill up and their calls of Put wait. When the client is ready again, everything goes on.
+//
+// With any flag, the client does not take that break, and the buffers are larger. The -trace flag draws
+// every message of the streams:
 //
 //	go run ./cmd/pipeline -trace
 //
-// This cuts every connection after 400 ms. Messages that are lost end in ✗, and ×8 means that eight
-// have been lost in a row. At the end, everything has arrived nevertheless:
+// The next command cuts every connection after 400 ms. A lost message ends in ✗, and ×8 means that
+// eight were lost in a row. Every reading still arrives:
 //
 //	go run ./cmd/pipeline -trace -cut 400ms -interval 20ms -readings 60
 //
-// Here the sensors are as fast as they can be, and the client is slow and has room for four readings
-// of each. So Put waits for the client most of the time:
+// Here the sensors run as fast as they can, while the client is slow and has room for only four readings
+// from each, so the sensors spend most of their time waiting in Put:
 //
 //	go run ./cmd/pipeline -interval 0 -readings 40 -window 4 -slow 50ms
 //
@@ -32,7 +36,8 @@
 //
 // # Break it yourself
 //
-// Start three nodes in one terminal. Each measures for a quarter of an hour, and writes to a file:
+// Start three nodes in one terminal. Each produces readings for about a quarter of an hour, and
+// writes its output to a file:
 //
 //	go build -o /tmp ./cmd/pipeline && cd /tmp
 //	./pipeline node -readings 1000 -alert-monitor >temp.log &
@@ -43,17 +48,17 @@
 //
 //	/tmp/pipeline client
 //
-// Then try this, and watch the client:
+// Then try the following, and watch the client:
 //
 //   - Suspend a node with kill -STOP %3. After three seconds the client reports that it has had no
 //     reading from pressure. The other streams go on.
 //   - Wake the node with kill -CONT %3. Its stream goes on with the next reading.
 //   - Interrupt the client with Ctrl-C, and start it again. It goes on after the last reading that it
-//     has shown.
-//   - Start a second client beside it. Each sensor refuses it: already subscribed.
+//     showed, and temp.log has an alert for every reading that was marked with "!".
+//   - Start a second client beside it. Each sensor refuses it with "already subscribed".
 //   - Kill a node with kill -KILL %2, and start it again with the same command. The client cannot resume
 //     that stream, because its producer is gone. The others go on.
-//   - Interrupt the client, and start it again. Now it receives from the new sensor, too.
+//   - Interrupt the client, and start it again. Now it also receives from the new sensor.
 //
 // End the nodes with kill %1 %3 %4.
 //
@@ -98,7 +103,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 		command, args = args[0], args[1:]
 	}
-	p := &program{out: &console{w: stdout}, stderr: stderr}
+	p := &program{out: &console{w: stdout}, stderr: stderr, buffer: 16, longPut: silent}
 	p.flags = flag.NewFlagSet(strings.TrimSpace("pipeline "+command), flag.ContinueOnError)
 	var err error
 	switch command {

@@ -17,7 +17,7 @@ func TestEverything(t *testing.T) {
 	t.Parallel()
 	out := start(t, "-interval 5ms").exits(0)
 	for _, want := range []string{
-		`client   receives from casty://pipeline@127\.0\.0\.1:\d+/sensor-temp`,
+		`client   is receiving from casty://pipeline@127\.0\.0\.1:\d+/sensor-temp`,
 		`humidity  127\.0\.0\.1:\d+ +complete +20 +8 +[▁-█]{20}`,
 		`pressure  127\.0\.0\.1:\d+ +complete +20 +8 +[▁-█]{20}`,
 		`temp      127\.0\.0\.1:\d+ +complete +20 +7 +[▁-█]{20}`,
@@ -28,6 +28,9 @@ func TestEverything(t *testing.T) {
 			t.Errorf("no %s", want)
 		}
 	}
+	if strings.Contains(out, "busy") || strings.Contains(out, " 0s") {
+		t.Error("with a flag, the client is busy, or something has waited for 0s")
+	}
 	for i, want := range []int{7, 8, 8} {
 		readings, alerts := numbers(out, "reading", sensors[i]), numbers(out, "alert", sensors[i])
 		if len(readings) != 20 || !consecutive(readings) || len(alerts) != want {
@@ -36,7 +39,29 @@ func TestEverything(t *testing.T) {
 	}
 }
 
+// The run without flags shows back pressure: while the client is busy, each sensor waits in Put.
+func TestFirstRun(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	out := start(t, "").exits(0)
+	_, rest, _ := strings.Cut(out, "client   is busy")
+	busy, after, _ := strings.Cut(rest, "client   is ready again")
+	if strings.Contains(busy, "\nreading ") {
+		t.Error("the client shows readings while it is busy")
+	}
+	for _, sensor := range sensors {
+		if !strings.Contains(strings.TrimSuffix(out, after), sensor.Name+": Put is waiting") {
+			t.Errorf("%v does not say that it is waiting", sensor)
+		}
+	}
+	checkPutsWaited(t, after, 500*time.Millisecond)
+	if !strings.Contains(after, "60 readings pushed, 60 received") {
+		t.Error("not all readings have arrived")
+	}
+}
+
 func TestCut(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	out := start(t, "-cut 400ms -interval 20ms -readings 80 -random 7").exits(0)
 	if !regexp.MustCompile(`\n[1-9]\d* connections were cut\n240 readings pushed, 240 received: they agree\n`).MatchString(out) {
@@ -48,14 +73,27 @@ func TestCut(t *testing.T) {
 func TestBackPressure(t *testing.T) {
 	t.Parallel()
 	out := start(t, "-interval 0 -window 2 -slow 20ms -readings 30").exits(0)
-	for _, match := range regexp.MustCompile(`Put waited for (\S+)`).FindAllStringSubmatch(out, -1) {
-		if waited, err := time.ParseDuration(match[1]); err != nil || waited < 100*time.Millisecond {
+	checkPutsWaited(t, out, 100*time.Millisecond)
+}
+
+// checkPutsWaited checks that every sensor reports that it has waited for at least some time.
+func checkPutsWaited(t *testing.T, out string, least time.Duration) {
+	t.Helper()
+	matches := regexp.MustCompile(`Put waited for (\S+)`).FindAllStringSubmatch(out, -1)
+	if len(matches) != len(sensors) {
+		t.Errorf("%d sensors have waited", len(matches))
+	}
+	for _, match := range matches {
+		if waited, err := time.ParseDuration(match[1]); err != nil || waited < least {
 			t.Errorf("a Put waited for only %s", match[1])
 		}
 	}
 }
 
-func TestKilledClientIsReplaced(t *testing.T) { testClientIsReplaced(t, os.Kill) }
+func TestKilledClientIsReplaced(t *testing.T) {
+	skipIfShort(t)
+	testClientIsReplaced(t, os.Kill)
+}
 
 // testClientIsReplaced checks that a client receives what the one before it has not shown.
 func testClientIsReplaced(t *testing.T, end os.Signal) {
@@ -99,10 +137,11 @@ func consecutive(numbers []int) bool {
 
 // TestMonitorIsReplaced kills a monitor. What it has not shown, another one has to receive.
 func TestMonitorIsReplaced(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	node := start(t, "node -address 127.0.0.1:0 -nodes 1 -interval 1ms -readings 3000")
 	client := start(t, "client -producers 1 -seeds %s", node.address())
-	client.stdout.await(t, "client   knows no monitor: start one node with -alert-monitor")
+	client.stdout.await(t, "client   cannot find a monitor: start one node with -alert-monitor")
 	monitor := "node -address 127.0.0.1:0 -nodes 1 -sensor pressure -alert-monitor -seeds " + node.address()
 	first := start(t, "%s", monitor)
 	first.stdout.await(t, "alert ")
@@ -113,15 +152,19 @@ func TestMonitorIsReplaced(t *testing.T) {
 	node.exits(0)
 	alerts := numbers(first.stdout.String()+second.stdout.String(), "alert", sensors[0])
 	slices.Sort(alerts)
-	var anomalies []int
-	for reading := range sensors[0].measure(t.Context(), 3000, 0, 0) {
-		if reading.isAnomaly() {
-			anomalies = append(anomalies, reading.Seq)
-		}
-	}
-	if !slices.Equal(slices.Compact(alerts), anomalies) {
+	if !slices.Equal(slices.Compact(alerts), anomalies(t, 3000)) {
 		t.Errorf("the monitors have received %v", alerts)
 	}
+}
+
+// anomalies returns the numbers of the anomalies among the first readings of temp.
+func anomalies(t *testing.T, readings int) (all []int) {
+	for reading := range sensors[0].measure(t.Context(), readings, 0, 0) {
+		if reading.isAnomaly() {
+			all = append(all, reading.Seq)
+		}
+	}
+	return all
 }
 
 func TestTLS(t *testing.T) {

@@ -3,12 +3,26 @@ package main
 import "casty"
 
 // Nodes and clients find each other's actors by these keys. The type of a key says which
-// messages the actors take.
+// messages those actors accept.
 var (
 	SensorKey  = casty.NewServiceKey[casty.StreamProducerMsg[SensorReading]]("sensor")
 	MonitorKey = casty.NewServiceKey[MonitorMsg]("monitor")
 )
 
+// A SensorReading is an element of the stream from a node to the client.
+type SensorReading struct {
+	Sensor, Unit string
+	Seq          int     // counts from 1
+	Value, Limit float64 // a value above the limit is an anomaly
+}
+
+// An Alert is an element of the stream from the client to the monitor.
+type Alert struct{ Reading SensorReading }
+
+// A MonitorMsg gives the monitor a ref to a client's producer of alerts.
+type MonitorMsg struct{ Alerts AlertsRef }
+
+// A ref is only an address, so it can travel in a message and be used by the process that receives it.
 type (
 	// A SensorRef refers to the producer of a stream of readings.
 	SensorRef = casty.ActorRef[casty.StreamProducerMsg[SensorReading]]
@@ -16,18 +30,5 @@ type (
 	AlertsRef = casty.ActorRef[casty.StreamProducerMsg[Alert]]
 )
 
-// A SensorReading is an element of the streams from the nodes to the client.
-type SensorReading struct {
-	Sensor string
-	Seq    int // from 1
-	Value  float64
-	Unit   string
-	Limit  float64 // a value above it is an anomaly
-}
-
-// An Alert is an element of the stream from the client to the monitor.
-type Alert struct{ Reading SensorReading }
-
-// MonitorMsg tells a monitor about a client's stream of alerts. Refs can be sent in
-// messages: the monitor subscribes to this one, over the connection that the client has opened.
-type MonitorMsg struct{ Alerts AlertsRef }
+// A SensorService is an entry in the listing of SensorKey. Its Ref is a SensorRef.
+type SensorService = casty.ServiceInstance[casty.StreamProducerMsg[SensorReading]]

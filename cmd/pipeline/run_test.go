@@ -20,6 +20,13 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("takes seconds")
+	}
+}
+
 // A process runs the command.
 type process struct {
 	t              *testing.T
@@ -71,7 +78,7 @@ func startNodes(t *testing.T, flags string) (nodes []*process, seed string) {
 // address returns the address of a node.
 func (p *process) address() string {
 	p.t.Helper()
-	return strings.Fields(p.stdout.await(p.t, " waits for a cluster "))[1]
+	return strings.Fields(p.stdout.await(p.t, " is waiting for a cluster "))[1]
 }
 
 func (p *process) signal(s os.Signal) {

@@ -49,7 +49,7 @@ func (s Sensor) measure(ctx context.Context, readings int, interval time.Duratio
 				height = (1 + math.Sin(2*math.Pi*float64(n)/s.Period)) / 2
 			}
 			value := math.Round(100*(s.Low+height*(s.High-s.Low))) / 100 // as it is shown
-			if !yield(SensorReading{s.Name, n + 1, value, s.Unit, s.Limit}) {
+			if !yield(SensorReading{Sensor: s.Name, Unit: s.Unit, Seq: n + 1, Value: value, Limit: s.Limit}) {
 				return
 			}
 			if height = math.Abs(height + random.Float64() - 0.5); height > 1 {

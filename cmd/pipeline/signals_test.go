@@ -6,19 +6,23 @@ package main
 
 import (
 	"fmt"
+	"strings"
 	"syscall"
 	"testing"
 )
 
 func TestInterruptedClientIsReplaced(t *testing.T) { testClientIsReplaced(t, syscall.SIGINT) }
 
-// TestInterrupt checks that an interrupted client does not show the readings that it has already received.
+// TestInterrupt checks that an interrupted client does not show the readings that it has already received,
+// and that the nodes in its process stay until it has delivered its alerts.
 func TestInterrupt(t *testing.T) {
 	t.Parallel()
 	p := start(t, "-interval 0 -readings 200 -slow 1s")
 	p.stdout.await(t, "reading  temp        1")
 	p.signal(syscall.SIGINT)
-	p.exits(130)
+	if out := p.exits(130); strings.Contains(out, "alerts may be lost") {
+		t.Error("the monitor was gone before the client")
+	}
 	p.stdout.await(t, "cut short")
 }
 
@@ -39,6 +43,7 @@ func TestCancel(t *testing.T) {
 
 // TestBreakIt does what the package comment suggests.
 func TestBreakIt(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	nodes, seed := startNodes(t, "-interval 100ms -readings 1000000")
 	client := start(t, "client -seeds %s", seed)
@@ -60,7 +65,7 @@ func TestBreakIt(t *testing.T) {
 	client.stdout.await(t, "client   humidity ended: cannot resume")
 	client.signal(syscall.SIGINT)
 	client.exits(130)
-	client.stdout.await(t, "client   leaves the rest to the next client")
+	client.stdout.await(t, "client   is leaving the rest to the next client")
 	again := start(t, "client -seeds %s", seed)
 	again.stdout.await(t, "reading  humidity    1")
 }
