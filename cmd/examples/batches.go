@@ -1,0 +1,166 @@
+// Batches: a consumer writes a stream to a slow store, such as a database. Each write takes all the rows that have
+// arrived during the one before, so the batches grow when the store falls behind, and no row waits for a batch to fill.
+//
+// A batch is acknowledged only after its write, so no row is lost when the importer fails, is interrupted or is killed:
+// the next importer goes on with the same stream. When exportRows returns nil, every row is in the store.
+//
+// It does not guarantee that a row is written only once. Up to a window of rows comes again after a kill, so write in a
+// way that can be repeated. And the stream does not outlive the exporter: if that ends early, the importer gets an
+// error, and a new exporter starts a new stream.
+
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"iter"
+
+	"casty"
+)
+
+// A Row has a key, so that writing it twice does no harm.
+type Row struct {
+	Key   int
+	Value string
+}
+
+type rowProducer = casty.ActorRef[casty.StreamProducerMsg[Row]]
+
+var rowsKey = casty.NewServiceKey[casty.StreamProducerMsg[Row]]("rows")
+
+// The batch that is being written and the one that is arriving share the window, so the window is twice the batch that
+// is wanted. That size is an average: a single batch can have anything from one row to a whole window.
+const (
+	wantedBatch = 100
+	rowWindow   = 2 * wantedBatch
+)
+
+// exportRows is the producer's process. If rows yields an error, the importer gets the rows before it, and then its text.
+func exportRows(ctx context.Context, cfg casty.Config, rows iter.Seq2[Row, error]) error {
+	node, err := casty.StartNode(cfg)
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+
+	producer, err := casty.Spawn(node, "rows", casty.Discoverable(rowsKey, casty.StreamProducer[Row](rowWindow)))
+	if err != nil {
+		return err
+	}
+	sink, err := casty.GetSink(ctx, node, producer)
+	if err != nil {
+		return err
+	}
+	for row, err := range rows {
+		if err != nil {
+			sink.Fail(ctx, err) // its own error would add nothing to err
+			return err
+		}
+		if err := sink.Put(ctx, row); err != nil {
+			return err
+		}
+	}
+	return sink.Complete(ctx)
+}
+
+// importRows is the consumer's process. cfg.Seeds must hold the exporter's address. It returns nil when the stream is
+// complete, and every row has been written.
+func importRows(ctx context.Context, cfg casty.Config, write func([]Row) error) error {
+	client, err := casty.Connect(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	for listing := range casty.Listings(ctx, client, rowsKey) { // the producer may not be listed yet
+		if len(listing.Instances) > 0 {
+			return writeBatches(ctx, client, listing.Instances[0].Ref, write)
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func writeBatches(ctx context.Context, client *casty.System, producer rowProducer, write func([]Row) error) error {
+	// KeepOpen leaves a batch whose write has not succeeded to the next importer.
+	behavior := casty.StreamConsumer(producer, casty.KeepOpen(), casty.Window(rowWindow))
+	consumer, err := casty.Spawn(client, "importer-"+rand.Text(), behavior)
+	if err != nil {
+		return err
+	}
+	defer casty.Stop(client, consumer)
+	source, err := casty.GetSource(ctx, client, consumer)
+	if err != nil {
+		return err
+	}
+	for rows, err := range source.Batches(ctx) {
+		if err != nil {
+			return err
+		}
+		if err := write(rows); err != nil {
+			return fmt.Errorf("write %d rows: %w", len(rows), err)
+		}
+	}
+	return nil
+}
+
+// ==== Copy down to here. The rest is the demonstration. ====
+
+func demoBatches(d *demo) {
+	const total = 3000
+	exporter := d.start("exporter", func(ctx context.Context, cfg casty.Config) error {
+		return exportRows(ctx, cfg, func(yield func(Row, error) bool) {
+			for key := range total {
+				if !yield(Row{Key: key, Value: fmt.Sprint("row ", key)}, nil) {
+					return
+				}
+			}
+		})
+	})
+
+	store := newTally()
+	var writes, written, largest int // only one importer runs at a time
+	write := func(rows []Row) error {
+		d.sleep(heartbeat / 20) // a write takes this long, however many rows it has
+		for _, row := range rows {
+			store.add(row.Key)
+		}
+		writes++
+		written += len(rows)
+		largest = max(largest, len(rows))
+		return nil
+	}
+	report := func(step string) {
+		d.say("%s: %d of %d rows are stored, %d of them twice", step, store.distinct(), total, len(store.repeated()))
+	}
+
+	importer := d.start("importer", func(ctx context.Context, cfg casty.Config) error {
+		return importRows(ctx, cfg, func(rows []Row) error {
+			if store.distinct() >= total/3 {
+				return fmt.Errorf("the disk is full after %d rows", store.distinct())
+			}
+			return write(rows)
+		})
+	}, "exporter")
+	d.say("the first importer fails: %v", importer.wait())
+
+	importer = d.start("importer", func(ctx context.Context, cfg casty.Config) error {
+		return importRows(ctx, cfg, func(rows []Row) error {
+			err := write(rows)
+			if store.distinct() >= 2*total/3 {
+				<-ctx.Done() // so that the kill comes after the write, and before its acknowledgement
+			}
+			return err
+		})
+	}, "exporter")
+	d.await(func() bool { return store.distinct() >= 2*total/3 })
+	importer.kill()
+	report("the second is killed after a write")
+
+	importer = d.start("importer", func(ctx context.Context, cfg casty.Config) error {
+		return importRows(ctx, cfg, write)
+	}, "exporter")
+	importer.finish()
+	exporter.finish()
+	report("the third completes")
+	d.say("%d writes had %d rows on average, and %d at most", writes, written/max(writes, 1), largest)
+}

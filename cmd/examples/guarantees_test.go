@@ -1,0 +1,478 @@
+package main
+
+// These tests check what the upper parts guarantee. They run on a simulated network in simulated time, with the default
+// heartbeat, so a Sleep takes no real time, and a test fails if it leaves a goroutine behind.
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"casty"
+	"casty/cmd/simnet"
+)
+
+type simulation struct {
+	t       *testing.T
+	network *simnet.Network
+}
+
+func simulate(t *testing.T, test func(*testing.T, simulation)) {
+	synctest.Test(t, func(t *testing.T) {
+		network := simnet.New(1)
+		network.Set(simnet.Conditions{Latency: time.Millisecond})
+		test(t, simulation{t, network})
+	})
+}
+
+func (s simulation) config(host string, seeds ...string) casty.Config {
+	cfg := casty.Config{Listener: s.network.Listen(host), Dial: s.network.Dialer(host), Logger: slog.New(slog.DiscardHandler)}
+	for _, seed := range seeds {
+		cfg.Seeds = append(cfg.Seeds, seed+":1")
+	}
+	return cfg
+}
+
+// A task is a process of a simulation.
+type task struct {
+	cancel context.CancelFunc
+	done   chan struct{}
+	err    error
+}
+
+func (s simulation) start(host string, main func(context.Context, casty.Config) error, seeds ...string) *task {
+	ctx, cancel := context.WithCancel(s.t.Context())
+	task, cfg := &task{cancel: cancel, done: make(chan struct{})}, s.config(host, seeds...)
+	go func() {
+		defer close(task.done)
+		task.err = main(ctx, cfg)
+	}()
+	s.t.Cleanup(func() { <-task.done })
+	return task
+}
+
+// wantEnd checks that a task ends within ten minutes, with the given error or with nil.
+func (s simulation) wantEnd(task *task, want error) {
+	s.t.Helper()
+	select {
+	case <-task.done:
+	case <-time.After(10 * time.Minute):
+		s.t.Fatal("the process has not ended")
+	}
+	if !errors.Is(task.err, want) {
+		s.t.Fatalf("the process has returned %v, want %v", task.err, want)
+	}
+}
+
+// isolate keeps a host from all others for a while.
+func (s simulation) isolate(host string, d time.Duration) {
+	for _, route := range []simnet.Route{{From: host}, {To: host}} {
+		s.network.Block(route, simnet.ErrNoAnswer)
+		s.network.Lose(route)
+		defer s.network.Unblock(route)
+	}
+	time.Sleep(d)
+}
+
+// wantEachOnce checks that n things have been handled, and none of them twice.
+func wantEachOnce(t *testing.T, handled *tally, n int) {
+	t.Helper()
+	if handled.distinct() != n || len(handled.repeated()) > 0 {
+		t.Errorf("%d of %d were handled, and these twice: %v", handled.distinct(), n, handled.repeated())
+	}
+}
+
+// ---- collect
+
+func (s simulation) startCollector(handle func(Event) error) *task {
+	return s.start("collector", func(ctx context.Context, cfg casty.Config) error { return collect(ctx, cfg, handle) })
+}
+
+// startPublisher starts a producer that has n events so far.
+func (s simulation) startPublisher(n int) (*task, chan<- Event) {
+	events := make(chan Event, n+1)
+	for number := range n {
+		events <- Event{Number: number}
+	}
+	main := func(ctx context.Context, cfg casty.Config) error { return publish(ctx, cfg, events) }
+	return s.start("producer", main, "collector"), events
+}
+
+// slowHandler takes a second for each event.
+func slowHandler(handled *tally) func(Event) error {
+	return func(event Event) error {
+		time.Sleep(time.Second)
+		handled.add(event.Number)
+		return nil
+	}
+}
+
+func TestCollectorWaitsForASilentProducer(t *testing.T) {
+	// The producer leaves the listing; the consumer gives up; the collector forgets the producer's node.
+	for _, silence := range []time.Duration{10 * time.Second, 35 * time.Second, 5 * time.Minute} {
+		t.Run(silence.String(), func(t *testing.T) {
+			simulate(t, func(t *testing.T, s simulation) {
+				handled := newTally()
+				s.startCollector(slowHandler(handled))
+				producer, events := s.startPublisher(3)
+				time.Sleep(10 * time.Second)
+				s.isolate("producer", silence)
+				events <- Event{Number: 3}
+				close(events)
+				s.wantEnd(producer, nil)
+				wantEachOnce(t, handled, 4)
+			})
+		})
+	}
+}
+
+func TestCollectorIsRestartedWithoutLossOrRepeat(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		handled := newTally()
+		producer, events := s.startPublisher(100)
+		close(events)
+		for range 3 {
+			collector := s.startCollector(slowHandler(handled))
+			time.Sleep(10500 * time.Millisecond)
+			collector.cancel()
+			s.wantEnd(collector, nil)
+		}
+		s.startCollector(slowHandler(handled))
+		s.wantEnd(producer, nil)
+		wantEachOnce(t, handled, 100)
+	})
+}
+
+func TestCollectorHandlesWhatAStoppedProducerHasSent(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		handled := newTally()
+		s.startCollector(slowHandler(handled))
+		producer, _ := s.startPublisher(100)
+		time.Sleep(10 * time.Second)
+		producer.cancel()
+		s.wantEnd(producer, context.Canceled)
+		time.Sleep(2 * time.Minute)
+		wantEachOnce(t, handled, 100)
+	})
+}
+
+func TestEventComesAgainIfItsHandlerFails(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		var calls []int
+		collector := s.startCollector(func(event Event) error {
+			calls = append(calls, event.Number)
+			if len(calls) == 2 {
+				return errors.New("not now")
+			}
+			return nil
+		})
+		producer, events := s.startPublisher(3)
+		close(events)
+		s.wantEnd(producer, nil)
+		collector.cancel()
+		s.wantEnd(collector, nil)
+		if want := []int{0, 1, 1, 2}; !slices.Equal(calls, want) {
+			t.Errorf("the handler got %v, want %v", calls, want)
+		}
+	})
+}
+
+// ---- request
+
+func (s simulation) startServer(open Opener) *task {
+	return s.start("server", func(ctx context.Context, cfg casty.Config) error { return serveFiles(ctx, cfg, open) })
+}
+
+func (s simulation) startDownload(path string) *task {
+	return s.start("client", func(ctx context.Context, cfg casty.Config) error { return download(ctx, cfg, "log", path) }, "server")
+}
+
+func wantReaders(t *testing.T, file *growingFile, want int) {
+	t.Helper()
+	if got := file.state().readers; got != want {
+		t.Fatalf("the server has %d files open, want %d", got, want)
+	}
+}
+
+func wantCopy(t *testing.T, original *growingFile, path string) {
+	t.Helper()
+	copied, err := os.ReadFile(path)
+	if want := original.state().data; err != nil || !bytes.Equal(copied, want) {
+		t.Errorf("the copy of %d bytes differs from the original of %d; error: %v", len(copied), len(want), err)
+	}
+}
+
+func TestHealthyClientWaitsOnAQuietStream(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		original, path := new(growingFile), filepath.Join(t.TempDir(), "copy")
+		original.grow(1000)
+		s.startServer(original.open)
+		client := s.startDownload(path)
+		time.Sleep(5 * time.Minute)
+		original.grow(1000)
+		original.end()
+		s.wantEnd(client, nil)
+		wantCopy(t, original, path)
+		if offset := original.state().lastOffset; offset != 0 {
+			t.Errorf("the client had to ask again, from offset %d", offset)
+		}
+	})
+}
+
+func TestServerFreesAClientThatIsCutOff(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		original, path := new(growingFile), filepath.Join(t.TempDir(), "copy")
+		original.grow(1000)
+		s.startServer(original.open)
+		client := s.startDownload(path)
+		time.Sleep(5 * time.Second)
+		wantReaders(t, original, 1)
+		s.isolate("client", time.Minute)
+		wantReaders(t, original, 0)
+
+		original.grow(1000)
+		original.end()
+		s.wantEnd(client, nil)
+		wantCopy(t, original, path)
+	})
+}
+
+func TestServerFreesARequestThatIsNeverRead(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		original := new(growingFile)
+		original.grow(1000)
+		s.startServer(original.open)
+		client, err := casty.Connect(t.Context(), s.config("client", "server"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		owner, err := casty.Spawn(client, "owner", func(self *casty.Actor[struct{}]) { <-self.Done() })
+		if err != nil {
+			t.Fatal(err)
+		}
+		producer, err := askServer(t.Context(), client, Request{Name: "log", Owner: owner})
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		wantReaders(t, original, 1)
+
+		casty.Stop(client, owner)
+		select {
+		case <-producer.Watch(t.Context(), client):
+		case <-time.After(5 * time.Second):
+			t.Error("the producer is still running")
+		}
+		wantReaders(t, original, 0)
+	})
+}
+
+func TestDownloadOutlastsItsServer(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		original, path := new(growingFile), filepath.Join(t.TempDir(), "copy")
+		server := s.startServer(original.open)
+		client := s.startDownload(path)
+		for _, downtime := range []time.Duration{0, 5 * time.Second, 5 * time.Minute} {
+			original.grow(100_000)
+			time.Sleep(5 * time.Second)
+			server.cancel()
+			s.wantEnd(server, nil)
+			time.Sleep(downtime)
+			server = s.startServer(original.open)
+		}
+		original.end()
+		s.wantEnd(client, nil)
+		wantCopy(t, original, path)
+	})
+}
+
+// ---- workers
+
+func (s simulation) startQueue(streams, from, to int) (*task, chan<- Job) {
+	jobs := make(chan Job, to-from)
+	for id := from; id < to; id++ {
+		jobs <- Job{ID: id}
+	}
+	return s.start("queue", func(ctx context.Context, cfg casty.Config) error { return serveJobs(ctx, cfg, streams, jobs) }), jobs
+}
+
+func (s simulation) startWorker(host string, do func(Job) error) *task {
+	return s.start(host, func(ctx context.Context, cfg casty.Config) error { return work(ctx, cfg, do) }, "queue")
+}
+
+// slowJob takes a second for each job.
+func slowJob(done *tally) func(Job) error {
+	return func(job Job) error {
+		time.Sleep(time.Second)
+		done.add(job.ID)
+		return nil
+	}
+}
+
+func TestWorkerWaitsForItsQueue(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		done := newTally()
+		s.startWorker("worker", slowJob(done))
+		time.Sleep(time.Minute)
+		queue, _ := s.startQueue(1, 0, 5)
+		time.Sleep(time.Minute)
+		s.isolate("queue", time.Minute)
+		queue.cancel()
+		s.wantEnd(queue, context.Canceled)
+		time.Sleep(5 * time.Minute)
+		queue, jobs := s.startQueue(1, 5, 10)
+		close(jobs)
+		s.wantEnd(queue, nil)
+		wantEachOnce(t, done, 10)
+	})
+}
+
+func TestOneWorkerCompletesEveryStream(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		done := newTally()
+		queue, jobs := s.startQueue(3, 0, 10)
+		close(jobs)
+		s.startWorker("worker", slowJob(done))
+		s.wantEnd(queue, nil)
+		wantEachOnce(t, done, 10)
+	})
+}
+
+func TestSpareWorkerTakesOver(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		done := newTally()
+		queue, jobs := s.startQueue(1, 0, 30)
+		close(jobs)
+		first := s.startWorker("first", slowJob(done))
+		time.Sleep(5 * time.Second)
+		s.startWorker("spare", slowJob(done))
+		time.Sleep(10500 * time.Millisecond)
+		first.cancel()
+		s.wantEnd(first, nil)
+		s.wantEnd(queue, nil)
+		wantEachOnce(t, done, 30)
+	})
+}
+
+func TestFailedJobGoesToTheNextWorker(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		queue, jobs := s.startQueue(1, 0, 3)
+		close(jobs)
+		// The error of a job is returned even if it looks like one of the stream.
+		s.wantEnd(s.startWorker("first", func(Job) error { return casty.ErrUnreachable }), casty.ErrUnreachable)
+		done := newTally()
+		s.startWorker("second", slowJob(done))
+		s.wantEnd(queue, nil)
+		wantEachOnce(t, done, 3)
+	})
+}
+
+func TestQueueNeedsAStream(t *testing.T) {
+	err := serveJobs(t.Context(), casty.Config{}, 0, nil)
+	if err == nil || !strings.Contains(err.Error(), "at least one stream") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// ---- batches
+
+// startExporter starts an exporter of n rows, after which its source fails with end, unless that is nil.
+func (s simulation) startExporter(n int, end error) *task {
+	return s.start("exporter", func(ctx context.Context, cfg casty.Config) error {
+		return exportRows(ctx, cfg, func(yield func(Row, error) bool) {
+			for key := range n {
+				if !yield(Row{Key: key}, nil) {
+					return
+				}
+			}
+			if end != nil {
+				yield(Row{}, end)
+			}
+		})
+	})
+}
+
+// startImporter starts an importer whose writes take a second each.
+func (s simulation) startImporter(store *tally, writes *atomic.Int64) *task {
+	return s.start("importer", func(ctx context.Context, cfg casty.Config) error {
+		return importRows(ctx, cfg, func(rows []Row) error {
+			time.Sleep(time.Second)
+			for _, row := range rows {
+				store.add(row.Key)
+			}
+			writes.Add(1)
+			return nil
+		})
+	}, "exporter")
+}
+
+func TestBatchesHaveTheWantedSize(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		const total = 50 * wantedBatch
+		store, writes := newTally(), new(atomic.Int64)
+		exporter := s.startExporter(total, nil)
+		importer := s.startImporter(store, writes)
+		time.Sleep(10500 * time.Millisecond)
+		importer.cancel()
+		s.wantEnd(importer, context.Canceled)
+		s.wantEnd(s.startImporter(store, writes), nil)
+		s.wantEnd(exporter, nil)
+		wantEachOnce(t, store, total)
+		if average := total / writes.Load(); average < wantedBatch*9/10 {
+			t.Errorf("the average batch has %d rows, want %d", average, wantedBatch)
+		}
+	})
+}
+
+func TestImporterLearnsThatTheExportHasFailed(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		store := newTally()
+		exporter := s.startExporter(300, io.ErrUnexpectedEOF)
+		importer := s.startImporter(store, new(atomic.Int64))
+		s.wantEnd(exporter, io.ErrUnexpectedEOF)
+		<-importer.done
+		if importer.err == nil || !strings.HasSuffix(importer.err.Error(), io.ErrUnexpectedEOF.Error()) {
+			t.Errorf("the importer has returned %v", importer.err)
+		}
+		wantEachOnce(t, store, 300)
+	})
+}
+
+// ---- stage
+
+func TestBackPressureAndCancellationPassThroughTheStage(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		var readings atomic.Int64
+		sensor := s.start("sensor", func(ctx context.Context, cfg casty.Config) error {
+			return measure(ctx, cfg, func(context.Context) (Celsius, error) {
+				time.Sleep(time.Millisecond)
+				return Celsius(readings.Add(1)), nil
+			})
+		})
+		converter := s.start("converter", convert, "sensor")
+		broken := errors.New("the display is broken")
+		last := s.start("display", func(ctx context.Context, cfg casty.Config) error {
+			return display(ctx, cfg, func(Fahrenheit) error {
+				time.Sleep(time.Minute)
+				return broken
+			})
+		}, "converter")
+		s.wantEnd(last, broken)
+		s.wantEnd(converter, casty.ErrCancelled)
+		s.wantEnd(sensor, casty.ErrCancelled)
+		if got := readings.Load(); got > 10_000 { // two windows of 4096 at most, and two buffers
+			t.Errorf("the sensor has made %d readings while the display was stuck", got)
+		}
+	})
+}

@@ -1,0 +1,232 @@
+// Stage: a process reads one stream and writes another. Here it converts the readings of a sensor for a display:
+//
+//	sensor ── Celsius ──▶ converter ── Fahrenheit ──▶ display
+//
+// Back pressure passes through the stage, and so does every way to end. Completion and failure travel downstream, after
+// the elements before them. Cancellation travels upstream, even while no element flows. A stage that is interrupted
+// ends both of its streams with an error.
+//
+// It does not guarantee delivery from end to end, because an acknowledgement covers one hop. When the sensor's process
+// returns nil, the stage has its readings, but the display may never get them. If the stage or the display is killed,
+// the process before it waits for a successor, which goes on without the readings that were lost, and without an error.
+// If no element may be lost, let the last consumer ask again from an offset, as in request.go.
+
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"io"
+
+	"casty"
+)
+
+// The two streams have different types, so that the compiler notices if they are mixed up.
+type (
+	Celsius    float64
+	Fahrenheit float64
+)
+
+var (
+	celsiusKey    = casty.NewServiceKey[casty.StreamProducerMsg[Celsius]]("celsius")
+	fahrenheitKey = casty.NewServiceKey[casty.StreamProducerMsg[Fahrenheit]]("fahrenheit")
+)
+
+// convert is the stage's process. cfg.Seeds must hold the sensor's address.
+func convert(ctx context.Context, cfg casty.Config) error {
+	node, err := casty.StartNode(cfg)
+	if err != nil {
+		return err
+	}
+	defer node.Close() // also stops the consumer and the producer
+
+	source, err := subscribe(ctx, node, celsiusKey)
+	if err != nil {
+		return err
+	}
+	producer, sink, err := offer(ctx, node, fahrenheitKey)
+	if err != nil {
+		return err
+	}
+
+	// When the display cancels, the next Put fails, but there may be no next Put for a long time. The producer stops
+	// at once, so the stage watches it.
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		select {
+		case <-producer.Watch(ctx, node):
+			cancel(casty.ErrCancelled)
+		case <-ctx.Done():
+		}
+	}()
+
+	if err := convertAll(ctx, source, sink); err != nil {
+		sink.Fail(ctx, err) // passes the failure downstream; its own error would add nothing to err
+		return err
+	}
+	return sink.Complete(ctx)
+}
+
+// convertAll is the stage's loop. If it ends early, that cancels the stream from the sensor.
+func convertAll(ctx context.Context, source *casty.SourceRef[Celsius], sink *casty.SinkRef[Fahrenheit]) error {
+	for reading, err := range source.All(ctx) {
+		if err != nil {
+			return err
+		}
+		if err := sink.Put(ctx, Fahrenheit(reading*9/5+32)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// measure is the sensor's process. It calls read until that returns an error, which is io.EOF after the last reading.
+// It notices a cancellation when it puts the next reading.
+func measure(ctx context.Context, cfg casty.Config, read func(context.Context) (Celsius, error)) error {
+	node, err := casty.StartNode(cfg)
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+
+	_, sink, err := offer(ctx, node, celsiusKey)
+	if err != nil {
+		return err
+	}
+	for {
+		reading, err := read(ctx)
+		if errors.Is(err, io.EOF) {
+			return sink.Complete(ctx)
+		}
+		if err != nil {
+			sink.Fail(ctx, err)
+			return err
+		}
+		if err := sink.Put(ctx, reading); err != nil {
+			return err
+		}
+	}
+}
+
+// display is the last process. cfg.Seeds must hold the stage's address. If show fails or ctx is cancelled, display
+// cancels the stream.
+func display(ctx context.Context, cfg casty.Config, show func(Fahrenheit) error) error {
+	client, err := casty.Connect(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+
+	source, err := subscribe(ctx, client, fahrenheitKey)
+	if err != nil {
+		return err
+	}
+	for reading, err := range source.All(ctx) {
+		if err != nil {
+			return err
+		}
+		if err := show(reading); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// offer starts a producer that others can find by key.
+func offer[E any](ctx context.Context, node *casty.System, key casty.ServiceKey[casty.StreamProducerMsg[E]]) (
+	casty.ActorRef[casty.StreamProducerMsg[E]], *casty.SinkRef[E], error,
+) {
+	producer, err := casty.Spawn(node, key.Name, casty.Discoverable(key, casty.StreamProducer[E](16)))
+	if err != nil {
+		return producer, nil, err
+	}
+	sink, err := casty.GetSink(ctx, node, producer)
+	return producer, sink, err
+}
+
+// subscribe waits until a producer is listed under key, and starts a consumer for it. The caller must loop over the
+// source or close the system, because the consumer holds the stream until then.
+func subscribe[E any](ctx context.Context, system *casty.System, key casty.ServiceKey[casty.StreamProducerMsg[E]]) (
+	*casty.SourceRef[E], error,
+) {
+	for listing := range casty.Listings(ctx, system, key) {
+		if len(listing.Instances) == 0 {
+			continue
+		}
+		consumer, err := casty.Spawn(system, key.Name+"-"+rand.Text(), casty.StreamConsumer(listing.Instances[0].Ref))
+		if err != nil {
+			return nil, err
+		}
+		return casty.GetSource(ctx, system, consumer)
+	}
+	return nil, context.Cause(ctx)
+}
+
+// ==== Copy down to here. The rest is the demonstration. ====
+
+func demoStage(d *demo) {
+	d.say("the sensor completes")
+	c := startChain(d)
+	c.next <- io.EOF
+	c.report()
+
+	d.say("the sensor fails")
+	c = startChain(d)
+	c.next <- errors.New("the sensor is broken")
+	c.report()
+
+	d.say("the display is interrupted while no reading flows")
+	c = startChain(d)
+	c.display.interrupt()
+	c.converter.wait()
+	close(c.next)
+	c.report()
+
+	d.say("the converter is interrupted")
+	c = startChain(d)
+	c.converter.interrupt()
+	close(c.next)
+	c.report()
+}
+
+// A chain is the three processes of the example.
+type chain struct {
+	demo                       *demo
+	sensor, converter, display *process
+	next                       chan error // each read of the sensor waits for its outcome; nil means a reading of 100 °C
+}
+
+// startChain starts a chain, and sends one reading through it.
+func startChain(d *demo) *chain {
+	c := &chain{demo: d, next: make(chan error, 2)}
+	c.sensor = d.start("sensor", func(ctx context.Context, cfg casty.Config) error {
+		return measure(ctx, cfg, func(ctx context.Context) (Celsius, error) {
+			select {
+			case err := <-c.next:
+				return 100, err
+			case <-ctx.Done():
+				return 0, context.Cause(ctx)
+			}
+		})
+	})
+	c.converter = d.start("converter", convert, "sensor")
+	shown := make(chan Fahrenheit, 1)
+	c.display = d.start("display", func(ctx context.Context, cfg casty.Config) error {
+		return display(ctx, cfg, func(reading Fahrenheit) error {
+			shown <- reading
+			return nil
+		})
+	}, "converter")
+	c.next <- nil
+	d.say("  display   shows %v °F", receive(d, shown))
+	return c
+}
+
+// report waits until the three processes have ended, and prints what they have returned.
+func (c *chain) report() {
+	for _, p := range []*process{c.sensor, c.converter, c.display} {
+		c.demo.say("  %-9s returns %v", p.name, p.wait())
+	}
+}
