@@ -8,7 +8,7 @@ import (
 )
 
 // A ladder shows what happened, from top to bottom, with the producer between the two consumers. A
-// message stands where it arrives or is lost.
+// message stands where it arrives or is lost, and has an arrowhead only if it arrives.
 
 const lane = 38 // columns between the producer and a consumer
 
@@ -23,8 +23,8 @@ func ladder(out io.Writer, steps []step) {
 			rung(out, t.x, 1-t.at, "──", t.heard.String()+" (late)", "─", "▶")
 		case t.heard != nothing:
 			rung(out, t.x, 1-t.at, "──", t.heard.String(), "─", "▶")
-		case t.violates != "": // a message that must not be sent
-			rung(out, t.x, t.at, "──", t.said.String(), "─", "▶")
+		case t.violates != "": // by sending a message, which has not arrived yet
+			rung(out, t.x, t.at, "──", t.said.String()+", on its way", " ", "")
 		}
 		for t.lost != 0 {
 			rung(out, t.x, 1-t.at, "──", t.lost.pop().String()+" ✗", " ", "")

@@ -63,6 +63,7 @@ func TestCommand(t *testing.T) {
 		{"-limit 10", 2, "gave up", ""},
 		{"-consumers 1 -losses 0", 0, "holds: a loop is handed", ""},
 		{"-bug gap", 1, "violates order: A is handed the end after 1 elements", ""},
+		{"-bug hurry", 1, "│    StreamCompleted{2}, on its way ──│", ""},
 		{"-bug loyal", 1, "violates stuck", ""},
 	} {
 		var out, log strings.Builder
