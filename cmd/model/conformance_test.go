@@ -36,7 +36,11 @@ type walk struct {
 }
 
 func everyWalk(t *testing.T, do func(w *walk)) {
-	for seed := range uint64(500) {
+	walks := uint64(500)
+	if testing.Short() {
+		walks = 100
+	}
+	for seed := range walks {
 		simtest.InBubble(t, func(t *testing.T) {
 			w := &walk{T: t, Rand: rand.New(rand.NewPCG(seed, 0))}
 			end, window, ackLate, bug = w.upTo(5), 1+w.upTo(4), w.IntN(2) == 0, ""

@@ -18,6 +18,9 @@ func explored(t *testing.T, args ...string) verdict {
 }
 
 func TestPropertiesHold(t *testing.T) {
+	if testing.Short() {
+		t.Skip("exploring these worlds takes some seconds")
+	}
 	for _, args := range []string{
 		"-n 0",
 		"-n 1 -losses 0 -twice",
@@ -63,7 +66,7 @@ func TestCommand(t *testing.T) {
 		{"-limit 10", 2, "gave up", ""},
 		{"-consumers 1 -losses 0", 0, "holds: a loop is handed", ""},
 		{"-bug gap", 1, "violates order: A is handed the end after 1 elements", ""},
-		{"-bug hurry", 1, "│    StreamCompleted{2}, on its way ──│", ""},
+		{"-bug hurry", 1, "  StreamCompleted{2}, on its way ──│", ""},
 		{"-bug loyal", 1, "violates stuck", ""},
 	} {
 		var out, log strings.Builder
