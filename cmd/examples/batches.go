@@ -30,7 +30,8 @@ type rowProducer = casty.ActorRef[casty.StreamProducerMsg[Row]]
 var rowsKey = casty.NewServiceKey[casty.StreamProducerMsg[Row]]("rows")
 
 // The batch that is being written and the one that is arriving share the window, so the window is twice the batch that
-// is wanted. That size is an average: a single batch can have anything from one row to a whole window.
+// is wanted. If the exporter keeps up, batches reach that size on average. But they need not share the window evenly:
+// batches of 1 and 199 rows may alternate, and the store must be able to take a whole window at once.
 const (
 	wantedBatch = 100
 	rowWindow   = 2 * wantedBatch

@@ -6,7 +6,7 @@
 //
 // It does not guarantee that an event is handled only once. Up to a window of a producer's events come again if the
 // collector is killed, or if a loop ends while its producer cannot be reached. And nothing is stored: a producer that
-// is killed or cancelled loses the events that have not been handled yet.
+// is killed or cancelled may lose any event that has not been handled yet.
 
 package main
 

@@ -278,6 +278,36 @@ func TestServerFreesARequestThatIsNeverRead(t *testing.T) {
 	})
 }
 
+func TestOwnerStopsIfThereIsNoReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		system := casty.NewSystem(casty.Config{})
+		defer system.Close()
+		requests := make(chan Request, 1)
+		_, err := casty.Spawn(system, "mute", casty.Discoverable(filesKey, func(self *casty.Actor[Request]) {
+			for request := range self.Messages() {
+				requests <- request
+			}
+		}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		file, err := os.Create(filepath.Join(t.TempDir(), "copy"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer file.Close()
+		if err := downloadRest(t.Context(), system, "log", file); !isWorthRetrying(err) {
+			t.Fatalf("got %v, want an error that is worth retrying", err)
+		}
+		request := <-requests
+		select {
+		case <-request.Owner.Watch(t.Context(), system):
+		case <-time.After(time.Second):
+			t.Error("the owner is still running, so the server would keep the request")
+		}
+	})
+}
+
 func TestDownloadOutlastsItsServer(t *testing.T) {
 	simulate(t, func(t *testing.T, s simulation) {
 		original, path := new(growingFile), filepath.Join(t.TempDir(), "copy")

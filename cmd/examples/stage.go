@@ -2,14 +2,14 @@
 //
 //	sensor ── Celsius ──▶ converter ── Fahrenheit ──▶ display
 //
-// Back pressure passes through the stage, and so does every way to end. Completion and failure travel downstream, after
-// the elements before them. Cancellation travels upstream, even while no element flows. A stage that is interrupted
-// ends both of its streams with an error.
+// The stage passes back pressure upstream. It passes completion and failure downstream, after the elements before them.
+// It passes a cancellation upstream even while no element flows, provided that it can reach the sensor at that moment.
+// If the stage is interrupted, both of its streams end with an error.
 //
 // It does not guarantee delivery from end to end, because an acknowledgement covers one hop. When the sensor's process
 // returns nil, the stage has its readings, but the display may never get them. If the stage or the display is killed,
-// the process before it waits for a successor, which goes on without the readings that were lost, and without an error.
-// If no element may be lost, let the last consumer ask again from an offset, as in request.go.
+// the process before it waits for a successor. The stream then goes on without an error, though readings may be missing
+// or repeated. If that will not do, let the last consumer ask again from an offset, as in request.go.
 
 package main
 
