@@ -68,7 +68,9 @@ func (f Tap) WithGroup(string) slog.Handler                  { return f }
 
 func (f Tap) Handle(_ context.Context, r slog.Record) error {
 	attrs := map[string]any{}
-	r.Attrs(func(a slog.Attr) bool { attrs[a.Key] = a.Value.Any(); return true })
+	for a := range r.Attrs {
+		attrs[a.Key] = a.Value.Any()
+	}
 	if from, ok := attrs["from"].(casty.Address); ok {
 		f(r.Message, from, attrs["to"].(casty.Address), attrs["message"])
 	}

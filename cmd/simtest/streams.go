@@ -111,7 +111,8 @@ func (r Reader[E]) Rest() (got []E, last error) {
 		if !more {
 			return got, last
 		}
-		if last = err; err == nil {
+		last = err
+		if err == nil {
 			got = append(got, element)
 		}
 	}

@@ -1,5 +1,8 @@
 // Package simtest helps to test casty. It runs systems on a simulated network in simulated time, and has actors,
 // streams and checks for such tests. [RunScenario] runs a stream under random faults; promises.go says what it checks.
+//
+// The promises of casty are tested in casty_test.go, at the top of the repository. The test files here hold the corner
+// cases, one file for each topic.
 package simtest
 
 import (
@@ -57,29 +60,46 @@ func InBubble(t *testing.T, test func(t *testing.T)) {
 	})
 }
 
-// Everywhere runs a test with two systems, of every kind that can have a stream between them. Their
-// hosts are "left" and "right".
-func Everywhere(t *testing.T, test func(t *testing.T, w *World, left, right *casty.System)) {
-	for _, kind := range []string{"one system", "node to node", "node to client", "client to node"} {
-		t.Run(kind, func(t *testing.T) {
-			Simulate(t, func(t *testing.T, w *World) {
-				switch kind {
-				case "one system":
-					left := w.Node(t, "left")
-					test(t, w, left, left)
-				case "node to node":
-					left, right := w.TwoNodes(t)
-					test(t, w, left, right)
-				case "node to client":
-					left := w.Node(t, "left")
-					test(t, w, left, w.Client(t, "right", "left:1"))
-				case "client to node":
-					right := w.Node(t, "right")
-					test(t, w, w.Client(t, "left", "right:1"), right)
-				}
-			})
-		})
+// SkipIfShort leaves a slow test out of go test -short.
+func SkipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("slow")
 	}
+}
+
+// A Placement runs a test with two systems, whose hosts are "left" and "right". [Everywhere], [AcrossTheNetwork] and
+// [BetweenNodes] are placements.
+type Placement func(t *testing.T, test func(t *testing.T, w *World, left, right *casty.System))
+
+// Everywhere runs a test with one system as both left and right, and then [AcrossTheNetwork].
+func Everywhere(t *testing.T, test func(t *testing.T, w *World, left, right *casty.System)) {
+	t.Run("one system", func(t *testing.T) {
+		Simulate(t, func(t *testing.T, w *World) {
+			left := w.Node(t, "left")
+			test(t, w, left, left)
+		})
+	})
+	AcrossTheNetwork(t, test)
+}
+
+// AcrossTheNetwork runs a test with each kind of two systems that can have a connection.
+func AcrossTheNetwork(t *testing.T, test func(t *testing.T, w *World, left, right *casty.System)) {
+	t.Run("node to node", func(t *testing.T) { BetweenNodes(t, test) })
+	t.Run("node to client", func(t *testing.T) {
+		Simulate(t, func(t *testing.T, w *World) {
+			left := w.Node(t, "left")
+			right := w.Client(t, "right", "left:1")
+			test(t, w, left, right)
+		})
+	})
+	t.Run("client to node", func(t *testing.T) {
+		Simulate(t, func(t *testing.T, w *World) {
+			right := w.Node(t, "right")
+			left := w.Client(t, "left", "right:1")
+			test(t, w, left, right)
+		})
+	})
 }
 
 // BetweenNodes runs a test with two nodes that know each other.
@@ -145,8 +165,18 @@ func (w *World) Close(t *testing.T, s *casty.System) {
 // Systems returns the systems that have not been closed, and their hosts.
 func (w *World) Systems() map[*casty.System]string {
 	hosts := map[*casty.System]string{}
-	w.running.Range(func(s, host any) bool { hosts[s.(*casty.System)] = host.(string); return true })
+	for s, host := range w.running.Range {
+		hosts[s.(*casty.System)] = host.(string)
+	}
 	return hosts
+}
+
+// WantLogged checks that the log contains a text.
+func (w *World) WantLogged(t *testing.T, text string) {
+	t.Helper()
+	if !strings.Contains(w.Log.String(), text) {
+		t.Errorf("the log does not say %q: %s", text, w.Log)
+	}
 }
 
 // Disconnect makes a host unreachable. The connections that it has are lost, without notice. It returns
@@ -157,7 +187,10 @@ func (w *World) Disconnect(host string) (reconnect func()) {
 	w.Block(to, simnet.ErrNoAnswer)
 	w.Lose(from)
 	w.Lose(to)
-	return func() { w.Unblock(from); w.Unblock(to) }
+	return func() {
+		w.Unblock(from)
+		w.Unblock(to)
+	}
 }
 
 // CutAll cuts every connection, and lets nobody connect for a while.

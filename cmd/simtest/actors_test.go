@@ -1,0 +1,92 @@
+package simtest_test
+
+// Corner cases of actors: names, addresses, watching and settings.
+
+import (
+	"context"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"casty"
+	"casty/cmd/simtest"
+)
+
+func TestSpawnRejectsABadName(t *testing.T) {
+	system := casty.NewSystem(casty.Config{})
+	defer system.Close()
+	simtest.Spawn(t, system, "taken", simtest.Idle[int])
+	for _, c := range []struct{ name, actor string }{
+		{"empty", ""},
+		{"with a slash", "a/b"},
+		{"with a hash", "a#b"},
+		{"with an at sign", "a@b"},
+		{"too long", strings.Repeat("x", 256)},
+		{"in use", "taken"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			_, err := casty.Spawn(system, c.actor, simtest.Idle[int])
+			simtest.WantError(t, err, nil, strconv.Quote(c.actor))
+		})
+	}
+}
+
+func TestParseAddress(t *testing.T) {
+	system := casty.NewSystem(casty.Config{})
+	defer system.Close()
+	for _, c := range []struct {
+		name, uri string
+		valid     bool
+	}{
+		{"a node", "casty://a@b:1/c", true},
+		{"IPv6 and an incarnation", "casty://a@[::1]:65535/c#d", true},
+		{"a client", "casty://a@id/c", true},
+		{"a real actor", simtest.Spawn(t, system, "idle", simtest.Idle[int]).Address().URI(), true},
+		{"empty", "", false},
+		{"another scheme", "http://a@b:1/c", false},
+		{"no slash", "casty://a@b:1", false},
+		{"no at sign", "casty://a/b", false},
+		{"no system", "casty://@b:1/c", false},
+		{"no host", "casty://a@/c", false},
+		{"no name", "casty://a@b:1/", false},
+		{"two names", "casty://a@b:1/c/d", false},
+		{"two incarnations", "casty://a@b:1/c#d#e", false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			address, err := casty.ParseAddress(c.uri)
+			if !c.valid {
+				simtest.WantError(t, err, nil, strconv.Quote(c.uri))
+				return
+			}
+			simtest.NoError(t, err)
+			simtest.WantEqual(t, address.URI(), c.uri)
+		})
+	}
+}
+
+func TestCancelledWatchSendsNothing(t *testing.T) {
+	simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		ref := simtest.Spawn(t, left, "echo", simtest.Echo[int])
+		simtest.WantEcho(t, right, ref, 1)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancelled := ref.Watch(ctx, right)
+		cancel()
+		synctest.Wait()
+		gone := ref.Watch(t.Context(), right)
+		casty.Stop(left, ref)
+		simtest.Takes(t, 0, 2*time.Second, func() { simtest.WantError(t, <-gone, casty.ErrStopped) })
+		synctest.Wait()
+		simtest.WantEqual(t, len(cancelled), 0, "errors from a cancelled watch")
+	})
+}
+
+// NewSystem and Window cannot return an error, so they replace a value that makes no sense.
+func TestBadSettingsAreReplaced(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
+		system := casty.NewSystem(casty.Config{Name: "a/b", Heartbeat: -1, Mailbox: -1, MaxMessage: -1})
+		defer system.Close()
+		simtest.WantStream(t, system, system, 100, casty.Window(-1))
+	})
+}

@@ -1,0 +1,134 @@
+package simtest_test
+
+// What a stream costs: its reports, the size of its batches, and its window.
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"casty"
+	"casty/cmd/simtest"
+)
+
+// An idle stream costs one message in each direction per heartbeat. At debug level, the log shows each twice: when it
+// is sent, and when it is delivered.
+func TestIdleStreamSendsOneReportPerHeartbeat(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		logged := make(chan string, 1000)
+		w.Config.Logger = slog.New(simtest.Tap(func(what string, from, to casty.Address, message any) {
+			if strings.HasPrefix(fmt.Sprintf("%T", message), "casty.Stream") {
+				logged <- fmt.Sprint(what, " from ", from.Host, " to ", to.Host)
+			}
+		}))
+		left, right := w.TwoNodes(t)
+		simtest.NewStream(t, left, right, 0)
+		time.Sleep(5500 * time.Millisecond) // between two heartbeats
+		for len(logged) > 0 {
+			<-logged
+		}
+		time.Sleep(100 * time.Second)
+		count := map[string]int{}
+		for len(logged) > 0 {
+			count[<-logged]++
+		}
+		simtest.WantEqual(t, count, map[string]int{
+			"casty: told from left:1 to right:1": 100, "casty: delivered from left:1 to right:1": 100,
+			"casty: told from right:1 to left:1": 100, "casty: delivered from right:1 to left:1": 100,
+		})
+	})
+}
+
+// Small elements travel in long batches. Large ones must travel alone, and then the batches grow again.
+func TestBatchesFitIntoMessages(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		messages := 0
+		w.Config.MaxMessage = 10_000
+		w.Config.Logger = slog.New(simtest.Tap(func(what string, _, _ casty.Address, message any) {
+			if e, ok := message.(casty.StreamElement[string]); ok && what == "casty: delivered" && len(e.Elements) > 0 {
+				messages++
+			}
+		}))
+		left, right := w.TwoNodes(t)
+		elements := slices.Concat(texts(1000, 100), texts(100, 9500), texts(1900, 100))
+		sink, producer := simtest.NewSink[string](t, left, len(elements))
+		simtest.Put(t, sink, elements...)
+		go sink.Complete(t.Context())
+		got, err := simtest.Consume(t, right, producer)
+		simtest.NoError(t, err)
+		simtest.WantEqual(t, len(got), len(elements))
+		if messages < 100 || messages > 250 {
+			t.Errorf("%d elements, 100 of them large, came in %d messages", len(elements), messages)
+		}
+	})
+}
+
+// texts returns n strings of a length.
+func texts(n, length int) []string {
+	return slices.Repeat([]string{strings.Repeat("x", length)}, n)
+}
+
+// Batches shrink when elements get larger. A log handler may keep them: they do not change afterwards.
+func TestBatchesShrink(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		var batches [][]string
+		w.Config.Logger = slog.New(simtest.Tap(func(what string, _, _ casty.Address, message any) {
+			if e, ok := message.(casty.StreamElement[string]); ok && what == "casty: told" && len(e.Elements) > 0 {
+				batches = append(batches, e.Elements)
+			}
+		}))
+		left, right := w.TwoNodes(t)
+		sink, producer := simtest.NewSink[string](t, left, 100)
+		elements := slices.Concat(texts(7, 0), texts(57, 40_000))
+		simtest.Put(t, sink, elements...)
+		simtest.NewReader(t, right, producer, casty.Window(64)).Gets(elements...)
+		synctest.Wait()
+		simtest.WantEqual(t, slices.Equal(slices.Concat(batches...), elements), true, "the logged elements are those put")
+		simtest.WantEqual(t, len(batches) >= 40, true, "most large elements travel alone")
+	})
+}
+
+// The default window does not grow for large elements, even if they follow a trickle.
+func TestWindowOfLargeElements(t *testing.T) {
+	simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		large := strings.Repeat("x", 20_000)
+		sink, producer := simtest.NewSink[string](t, left, 100)
+		r := simtest.NewReader(t, right, producer)
+		for range 10 {
+			simtest.Put(t, sink, large)
+			r.Gets(large)
+		}
+		ctx := simtest.Within(t, 5*time.Second)
+		for n := 0; sink.Put(ctx, large) == nil; n++ {
+			simtest.WantEqual(t, n < 100+256, true, "the buffer and the window limit Put")
+		}
+	})
+}
+
+// A consumer with a window of 1 takes over a backlog. Each of its acknowledgements takes as long as without a backlog:
+// compare the two results.
+func BenchmarkAcknowledge(b *testing.B) {
+	for _, backlog := range []int{1, 65536} {
+		b.Run(fmt.Sprint("backlog=", backlog), func(b *testing.B) {
+			system := casty.NewSystem(casty.Config{})
+			defer system.Close()
+			sink, producer := simtest.NewSink[[16]int](b, system, 0)
+			first := simtest.NewReader(b, system, producer, casty.AckLate(), casty.Window(backlog))
+			simtest.Put(b, sink, make([][16]int, backlog)...)
+			casty.Stop(system, first.Consumer)
+			<-first.Consumer.Watch(b.Context(), system)
+			go func() {
+				for sink.Put(b.Context(), [16]int{}) == nil {
+				}
+			}()
+			second := simtest.NewReader(b, system, producer, casty.Window(1))
+			for b.Loop() {
+				second.Gets([16]int{})
+			}
+		})
+	}
+}

@@ -1,0 +1,89 @@
+package simtest_test
+
+// Corner cases of discovery: many services, and a seed that comes back.
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"casty"
+	"casty/cmd/simtest"
+)
+
+func TestDeregisterKeepsNoMemory(t *testing.T) {
+	system := casty.NewSystem(casty.Config{})
+	defer system.Close()
+	ref := simtest.Spawn(t, system, "idle", simtest.Idle[int])
+	before := memoryAfterGC().HeapAlloc
+	for range 20_000 {
+		simtest.NoError(t, casty.Register(system, simtest.Landmarks, ref))
+		casty.Deregister(system, simtest.Landmarks, ref)
+	}
+	if now := memoryAfterGC().HeapAlloc; now > before+1<<20 {
+		t.Errorf("%d bytes are kept", now-before)
+	}
+}
+
+func memoryAfterGC() (m runtime.MemStats) {
+	runtime.GC()
+	runtime.ReadMemStats(&m)
+	return m
+}
+
+// Registering a service, and deregistering it when its actor stops, does not copy the other services.
+func TestManyServicesAreCheap(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		node := w.Node(t, "node")
+		before := memoryAfterGC().TotalAlloc
+		for n := range 2000 {
+			ref := simtest.Spawn(t, node, fmt.Sprint(n), simtest.Idle[int])
+			simtest.NoError(t, casty.Register(node, simtest.Landmarks, ref))
+		}
+		w.Close(t, node)
+		synctest.Wait()
+		simtest.WantEqual(t, len(casty.Lookup(node, simtest.Landmarks).Instances), 0, "instances")
+		if bytes := memoryAfterGC().TotalAlloc - before; bytes > 50<<20 {
+			t.Errorf("%d MiB were allocated", bytes>>20)
+		}
+	})
+}
+
+// A node whose services do not fit into a message announces some of them, and always the same ones.
+func TestTooManyServices(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.Config.MaxMessage = 8 << 10
+		node := w.Node(t, "node")
+		for n := range 1000 {
+			ref := simtest.Spawn(t, node, fmt.Sprint(n), simtest.Idle[int])
+			simtest.NoError(t, casty.Register(node, simtest.Landmarks, ref))
+		}
+		client := w.Client(t, "client", "node:1")
+		listed := casty.Lookup(client, simtest.Landmarks).Instances
+		time.Sleep(5 * time.Second)
+		simtest.WantEqual(t, casty.Lookup(client, simtest.Landmarks).Instances, listed)
+		casty.Stop(node, listed[0].Ref)
+		time.Sleep(time.Second / 8) // a change does not wait for the heartbeat
+		now := casty.Lookup(client, simtest.Landmarks).Instances
+		simtest.WantEqual(t, slices.Contains(now, listed[0]), false, "is listed")
+		simtest.WantEqual(t, strings.Count(w.Log.String(), "too many services"), 1, "warnings")
+	})
+}
+
+// A seed that knows no other node leaves, and comes back.
+func TestSeedComesBack(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		seed := w.Node(t, "seed")
+		node := w.Node(t, "node", "seed:1")
+		simtest.NoError(t, casty.WaitForMembers(simtest.Within(t, 5*time.Second), node, 2))
+		w.Close(t, seed)
+		time.Sleep(5 * time.Second)
+		simtest.WantEqual(t, casty.Members(node), []string{"node:1"})
+		w.Node(t, "seed")
+		simtest.NoError(t, casty.WaitForMembers(simtest.Within(t, 5*time.Second), node, 2))
+	})
+}

@@ -1,0 +1,296 @@
+package simtest_test
+
+// Corner cases of gob: messages that it would change, and what follows a message that it cannot decode.
+
+import (
+	"crypto/rand"
+	"encoding/gob"
+	"math/big"
+	"net/url"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"casty"
+	"casty/cmd/simnet"
+	"casty/cmd/simtest"
+)
+
+func TestNothingIsEncodedWithinAProcess(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		value any
+	}{
+		{"too large", make([]byte, 1<<20)},
+		{"cannot be encoded", simtest.Fault("encode")},
+		{"cannot be decoded", simtest.Fault("decode")},
+		{"reply cannot be encoded", simtest.Fault("encode reply")},
+		{"reply cannot be decoded", simtest.Fault("decode reply")},
+		{"ends the reader", simtest.Fault("exit in decode")},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+				node := w.Node(t, "node")
+				simtest.Takes(t, 0, 0, func() { wantReturn(t, node, node, c.value) })
+			})
+		})
+	}
+}
+
+// One connection carries a series of messages that fail. Each gets its own reason at once, and harms no later one.
+func TestConnectionOutlivesBadMessages(t *testing.T) {
+	simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		time.Sleep(5500 * time.Millisecond) // until the connection is up, and no heartbeat is due
+		echo := simtest.Spawn(t, left, "echo", simtest.Echo[any])
+		gone := simtest.ParseRef[simtest.Question[any]](t, strings.Replace(echo.Address().URI(), "echo", "gone", 1))
+		ints := simtest.Spawn(t, left, "ints", simtest.Echo[int])
+		mistaken := simtest.ParseRef[simtest.Question[any]](t, ints.Address().URI())
+		wantFailure := func(to casty.ActorRef[simtest.Question[any]], value any, want error) {
+			t.Helper()
+			_, err := simtest.Ask(t.Context(), right, to, value)
+			simtest.WantError(t, err, want)
+		}
+		simtest.Takes(t, 0, 0, func() {
+			simtest.WantEcho[any](t, right, echo, "hello")
+			wantFailure(gone, 1, casty.ErrStopped)
+			wantFailure(mistaken, 1, casty.ErrWrongType)
+			wantFailure(echo, make([]byte, 1<<20), casty.ErrUnsendable)
+			wantFailure(echo, simtest.Fault("encode"), casty.ErrUnsendable)
+			wantFailure(echo, simtest.Fault("decode"), casty.ErrUnsendable)
+			wantFailure(echo, simtest.Fault("encode reply"), casty.ErrUnsendable)
+			wantFailure(echo, simtest.Fault("decode reply"), casty.ErrUnsendable)
+			simtest.WantEcho[any](t, right, echo, "hello")
+			wantFailure(echo, simtest.Fault("exit in decode"), casty.ErrUnreachable) // only this one ends the connection
+		})
+	})
+}
+
+type (
+	byPointer struct{ N int }
+	byName    struct{ N int }
+	later     struct{ N int }
+)
+
+// A program may register its types with gob as it likes, before or after an actor takes them.
+func TestTypesThatAreRegistered(t *testing.T) {
+	gob.Register(&byPointer{})
+	gob.RegisterName("a name of its own", byName{})
+	simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		wantReturn(t, left, right, byPointer{1})
+		wantReturn(t, left, right, byName{2})
+		wantReturn(t, left, right, later{3})
+		wantReturn(t, left, right, &later{4})
+		wantReturn(t, left, right, *big.NewInt(5)) // its GobEncode has a pointer receiver
+		wantReturn(t, left, right, struct {
+			A, B, C, D, E, F, G, H, I, J, K, L, M, N, O, P, Q, R, S, T, U, V, W, X, Y, Z [1]struct{ LongNameOfAField int }
+		}{})
+	})
+	gob.Register(&later{})
+}
+
+// wantReturn sends a message there and back.
+func wantReturn[M any](t *testing.T, there, back *casty.System, message M) {
+	t.Helper()
+	simtest.WantEcho(t, back, simtest.Spawn(t, there, rand.Text(), simtest.Echo[M]), message)
+}
+
+type (
+	stamped struct { // has time.Time's encoding, without N
+		time.Time
+		N int
+	}
+	wrapped      struct{ stamped }   // loses N, too
+	series       []stamped           // has an encoding of its own, which loses nothing
+	moment       struct{ time.Time } // has no other field to lose
+	dated[T any] struct {            // has an encoding of its own, in place of the inherited one
+		time.Time
+		N byte
+	}
+	twoBytes[T any] struct{ A, B byte } // encodes itself
+)
+
+func (s series) GobEncode() ([]byte, error) { return []byte{byte(s[0].N)}, nil }
+
+func (s *series) GobDecode(b []byte) error {
+	*s = series{{N: int(b[0])}}
+	return nil
+}
+
+func (d dated[T]) GobEncode() ([]byte, error) { return []byte{d.N}, nil }
+
+func (d *dated[T]) GobDecode(b []byte) error {
+	d.N = b[0]
+	return nil
+}
+
+func (p *twoBytes[T]) MarshalBinary() ([]byte, error) { return []byte{p.A, p.B}, nil }
+
+func (p *twoBytes[T]) UnmarshalBinary(b []byte) error {
+	p.A, p.B = b[0], b[1]
+	return nil
+}
+
+const losesFields = "simtest_test.stamped embeds"
+
+// A message arrives as it was sent, or is refused.
+func TestMessageIsNotChanged(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		nested := simtest.Question[map[int]any]{Value: map[int]any{1: []any{&stamped{}}}}
+		for range 2 { // the second time, the connection has seen the types
+			wantReturn(t, left, right, big.NewInt(5)) // the reply is a pointer with an encoding of its own
+			wantReturn(t, left, right, *big.NewInt(6))
+			wantReturn(t, left, right, series{{N: 7}})
+			wantReturn(t, left, right, moment{})
+			wantReturn(t, left, right, dated[int]{N: 8})
+			wantReturn(t, left, right, &twoBytes[string]{9, 10})
+			wantReturn(t, left, right, map[string]any{"n": 11})
+			wantRefused(t, left, right, nested, losesFields)
+			wantRefused(t, left, right, (*later)(nil), "nil pointer")
+			wantRefused(t, left, right, new(*later), "nil pointer")
+			wantRefused(t, left, right, wrapped{}, losesFields)
+			wantRefused(t, left, right, map[int][]*stamped{}, losesFields)
+		}
+	})
+}
+
+// wantRefused sends a message twice, and checks that it is refused both times.
+func wantRefused[M any](t *testing.T, there, from *casty.System, message M, text string) {
+	t.Helper()
+	ref := simtest.Spawn(t, there, rand.Text(), simtest.Idle[M])
+	for range 2 {
+		_, err := casty.Ask(simtest.Within(t, time.Second), from, ref, func(casty.ActorRef[int]) M { return message })
+		simtest.WantError(t, err, casty.ErrUnsendable, text)
+	}
+}
+
+// The error about an element that cannot be sent says which one it is, and why in a user's words.
+func TestUnsendableElement(t *testing.T) {
+	simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		wantUnsendable(t, left, right, []*url.URL{{Host: "example.org"}, nil}, "element 1", "nil pointer")
+		wantUnsendable(t, left, right, []stamped{{time.Now(), 1}}, "element 0", losesFields)
+	})
+}
+
+func wantUnsendable[E comparable](t *testing.T, left, right *casty.System, elements []E, texts ...string) {
+	t.Helper()
+	sink, producer := simtest.NewSink[E](t, left, 10)
+	simtest.Put(t, sink, elements...)
+	_, err := simtest.Consume(t, right, producer)
+	simtest.WantError(t, err, casty.ErrUnsendable, texts...)
+	err = sink.Complete(t.Context())
+	simtest.WantError(t, err, casty.ErrUnsendable, texts...)
+	if strings.Contains(err.Error(), "panic") {
+		t.Error(err)
+	}
+	simtest.WantError(t, <-producer.Watch(t.Context(), left), casty.ErrStopped) // a little later than the sink
+}
+
+// Two programs can have different types of one name. A producer of quite another type than the consumer's is refused.
+func TestElementsWithoutACommonField(t *testing.T) {
+	t.Run("structs", func(t *testing.T) { simtest.Everywhere(t, wantUnrelatedProducerRefused[byName]) })
+	t.Run("pointers", func(t *testing.T) { simtest.Everywhere(t, wantUnrelatedProducerRefused[*byName]) })
+}
+
+func wantUnrelatedProducerRefused[E comparable](t *testing.T, _ *simtest.World, left, right *casty.System) {
+	other, _ := simtest.Recorder[casty.StreamProducerMsg[E]](t, left, "other")
+	r := simtest.NewReader(t, right, other)
+	r.Consumer.Tell(left, casty.Subscribed[E]{Fields: []string{"User", "Cents"}})
+	r.Ends(casty.ErrWrongType, "User", "N")
+}
+
+type order struct {
+	Number       int
+	Bad, Message any
+}
+
+// gob describes a type only in the first message that has it. If that one cannot be decoded, later ones can be
+// lost, too, but are never taken for something else, and soon they arrive again.
+func TestFirstMessageOfATypeIsLost(t *testing.T) {
+	gob.Register(simtest.Question[int]{})
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		ref, orders := simtest.Recorder[order](t, right, "orders")
+		ref.Tell(left, order{-1, simtest.Fault("encode"), nil}) // a message that cannot be encoded harms no other
+		ref.Tell(left, order{})
+		simtest.WantEqual(t, <-orders, order{})
+		ref.Tell(left, order{1, simtest.Fault("decode"), simtest.Question[int]{Value: 1}})
+		for n := 2; n < 10; n++ {
+			ref.Tell(left, order{n, nil, simtest.Question[int]{Value: n}})
+		}
+		synctest.Wait()
+		ref.Tell(left, order{10, nil, simtest.Question[int]{Value: 10}})
+		for last := 0; last < 10; {
+			o := <-orders
+			if o.Message != any(simtest.Question[int]{Value: o.Number}) || o.Number <= last {
+				t.Errorf("%v arrived after %d", o, last)
+			}
+			last = o.Number
+		}
+	})
+}
+
+type described struct{ N int }
+
+// A good message that fails only because of the bad one before it gets an error that says to try again.
+func TestMessageAfterABadOne(t *testing.T) {
+	gob.Register(described{})
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		w.Set(simnet.Conditions{Latency: 10 * time.Millisecond}) // so that both are sent before the reset
+		ref := simtest.Spawn(t, right, "echo", simtest.Echo[[]any])
+		ref.Tell(left, simtest.Question[[]any]{Value: []any{simtest.Fault("decode"), described{1}}})
+		_, err := simtest.Ask(t.Context(), left, ref, []any{described{2}})
+		simtest.WantError(t, err, casty.ErrUnreachable, "earlier message")
+		simtest.WantEcho(t, left, ref, []any{described{2}})
+	})
+}
+
+type (
+	inner   struct{ N int }
+	outer   struct{ Inner any }
+	unknown []any // gob skips this without an error, but misses the description of an inner in it
+)
+
+// A dead letter does no harm to later messages, although it has described their types.
+func TestMessageAfterADeadLetter(t *testing.T) {
+	gob.Register(inner{})
+	gob.Register(outer{})
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		ref := simtest.Spawn(t, right, "echo", simtest.Echo[any])
+		gone := simtest.ParseRef[simtest.Question[any]](t, "casty://casty@right:1/gone")
+		for n := range 3 {
+			gone.Tell(left, simtest.Question[any]{Value: outer{inner{n}}})
+			simtest.WantEcho[any](t, left, ref, outer{inner{n}})
+		}
+		// That also holds if the receiver does not know the dead letter's type. For nested values, it takes a
+		// round trip.
+		w.Set(simnet.Conditions{Latency: time.Millisecond})
+		other := w.Client(t, "other", "right:1")
+		simtest.ParseRef[[]inner](t, "casty://casty@right:1/gone").Tell(other, []inner{{1}})
+		simtest.WantEcho[any](t, other, ref, inner{2})
+		w.Set(simnet.Conditions{})
+		client := w.Client(t, "client", "right:1") // its connection has not described the types yet
+		simtest.ParseRef[unknown](t, "casty://casty@right:1/gone").Tell(client, unknown{outer{inner{1}}})
+		synctest.Wait()
+		simtest.WantEcho[any](t, client, ref, outer{inner{2}})
+	})
+}
+
+// A slow GobEncode method holds up no message to another host, also while its own host is being dialled.
+func TestSlowEncodeDuringDial(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		ref := simtest.Spawn(t, right, "echo", simtest.Echo[int])
+		answer := 0
+		simtest.ParseRef[duringEncode](t, "casty://casty@nowhere:1/x").Tell(left, duringEncode{func() {
+			answer, _ = simtest.Ask(t.Context(), left, ref, 1)
+		}})
+		simtest.WantEqual(t, answer, 1)
+	})
+}
+
+// A duringEncode is a message that calls a function while it is encoded.
+type duringEncode struct{ do func() }
+
+func (d duringEncode) GobEncode() ([]byte, error) {
+	d.do()
+	return nil, nil
+}

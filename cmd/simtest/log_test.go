@@ -1,0 +1,111 @@
+package simtest_test
+
+// What the log must say, and what it must not mention.
+
+import (
+	"log/slog"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"casty"
+	"casty/cmd/simnet"
+	"casty/cmd/simtest"
+)
+
+func TestLogSaysWhatIsWrong(t *testing.T) {
+	for _, c := range []struct {
+		name, want string
+		cause      func(t *testing.T, w *simtest.World)
+	}{
+		{"a shared address", "another process has the address same:1", func(t *testing.T, w *simtest.World) {
+			w.Node(t, "left")
+			w.Config.Address = "same:1"
+			w.Node(t, "one", "left:1")
+			w.Node(t, "two", "left:1")
+		}},
+		{"an absent seed", `seed=nowhere:1 reason="unreachable: connection refused`, func(t *testing.T, w *simtest.World) {
+			w.Node(t, "left", " nowhere:1")
+		}},
+		{"a closed listener", "cannot accept connections", func(t *testing.T, w *simtest.World) {
+			cfg := w.ConfigFor("left", nil)
+			cfg.Listener = w.Listen("left")
+			node := must(casty.StartNode(cfg))
+			t.Cleanup(func() { node.Close() })
+			cfg.Listener.Close()
+		}},
+		{"a stubborn actor", "actor=casty://casty@left:1/stubborn", func(t *testing.T, w *simtest.World) {
+			left := w.Node(t, "left")
+			simtest.Spawn(t, left, "stubborn", func(*casty.Actor[int]) { time.Sleep(10 * time.Second) })
+			simtest.NoError(t, left.Close())
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+				c.cause(t, w)
+				time.Sleep(20 * time.Second)
+				synctest.Wait()
+				w.WantLogged(t, c.want)
+			})
+		})
+	}
+}
+
+// A health check connects, and hangs up or says nothing. That is not logged, but a stranger who speaks is.
+func TestHealthCheckIsNotLogged(t *testing.T) {
+	for _, name := range []string{"without TLS", "with TLS"} {
+		t.Run(name, func(t *testing.T) {
+			simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+				if name == "with TLS" {
+					w.UseTLS()
+				}
+				w.Config.Logger = slog.New(slog.NewTextHandler(w.Log, nil))
+				w.Node(t, "left")
+				dialAsStranger(t, w, "left:1").Close()
+				dialAsStranger(t, w, "left:1")
+				synctest.Wait()
+				w.Cut(simnet.Route{})          // resets that connection
+				dialAsStranger(t, w, "left:1") // this one times out
+				time.Sleep(5 * time.Second)
+				synctest.Wait()
+				simtest.WantEqual(t, w.Log.String(), "")
+				browser := dialAsStranger(t, w, "left:1")
+				browser.Write([]byte("GET / HTTP/1.1\r\n\r\n"))
+				synctest.Wait()
+				simtest.WantEqual(t, strings.Count(w.Log.String(), "refused a connection"), 1)
+			})
+		})
+	}
+}
+
+// A node that closes, and a client that dies, are no reason for a warning.
+func TestLeavingIsNotLogged(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		client := w.Client(t, "client", "left:1")
+		w.Close(t, right)
+		time.Sleep(20 * time.Second)
+		w.Disconnect("client")
+		w.Close(t, client)
+		time.Sleep(200 * time.Second)
+		synctest.Wait()
+		simtest.WantEqual(t, w.Log.String(), "")
+	})
+}
+
+// A seed is away for a moment now and then. That is no reason for a warning, also if it calls itself by another name.
+func TestSeedIsAwayBriefly(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.Node(t, "left")
+		w.Client(t, "client", "alias-of-left:1")
+		for range 8 {
+			w.Block(simnet.Route{}, syscall.ECONNREFUSED)
+			w.Cut(simnet.Route{})
+			time.Sleep(1500 * time.Millisecond)
+			w.Unblock(simnet.Route{})
+			time.Sleep(5 * time.Second)
+		}
+		simtest.WantEqual(t, w.Log.String(), "")
+	})
+}

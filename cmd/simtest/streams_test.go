@@ -1,0 +1,265 @@
+package simtest_test
+
+// Corner cases of streams: how loops, consumers and producers end.
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"casty"
+	"casty/cmd/simnet"
+	"casty/cmd/simtest"
+)
+
+// If a faulty consumer finishes before the stream has ended, the producer ignores it.
+func TestPutAfterEarlyFinish(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		system := w.Node(t, "a")
+		sink, r := simtest.NewStream(t, system, system, 1)
+		synctest.Wait()
+		r.Producer.Tell(system, casty.StreamFinished[int]{Consumer: r.Consumer})
+		synctest.Wait()
+		simtest.Put(t, sink, 0)
+		r.Gets(0)
+	})
+}
+
+// A Put that overlaps Complete returns nil exactly if its element is delivered. After Complete, the name is free.
+func TestPutOverlapsComplete(t *testing.T) {
+	simtest.SkipIfShort(t)
+	ctx := t.Context()
+	system := casty.NewSystem(casty.Config{})
+	defer system.Close()
+	for range 2000 {
+		sink, r := simtest.NewStream(t, system, system, 16)
+		var accepted atomic.Int64
+		var running sync.WaitGroup
+		for range 4 {
+			running.Go(func() {
+				for n := 0; n < 100 && sink.Put(ctx, 0) == nil; n++ {
+					accepted.Add(1)
+				}
+			})
+		}
+		r.Gets(0)
+		var rest []int
+		running.Go(func() { rest, _ = r.Rest() })
+		simtest.NoError(t, sink.Complete(ctx))
+		simtest.WantEqual(t, len(r.Producer.Watch(ctx, system)), 1, "the producer is gone")
+		running.Wait()
+		simtest.WantEqual(t, 1+len(rest), int(accepted.Load()), "elements are delivered")
+	}
+}
+
+// A GetSource that fails leaves the producer to others.
+func TestFailedGetSourceDoesNotSubscribe(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, producer := simtest.NewSink[int](t, left, 10)
+		consumer := simtest.Spawn(t, right, "consumer", casty.StreamConsumer(producer))
+		_, err := casty.GetSource(t.Context(), left, consumer)
+		simtest.WantError(t, err, casty.ErrNotLocal)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		_, err = casty.GetSource(ctx, right, consumer)
+		simtest.WantError(t, err, context.Canceled)
+		simtest.Put(t, sink, 0, 1)
+		simtest.Takes(t, 0, 900*time.Millisecond, func() { simtest.NewReader(t, right, producer).Gets(0, 1) })
+	})
+}
+
+// These are the less usual ways in which a loop leaves its stream open. The next consumer begins with the first element
+// whose iteration did not run to its end. The producer knows that by the end of the loop.
+func TestLoopLeavesTheStreamOpen(t *testing.T) {
+	for _, c := range []struct {
+		name   string // how the loop ends at element 3
+		option casty.StreamOption
+		want   []int
+	}{
+		{"Goexit", casty.AckLate(), []int{3, 4, 5}},
+		{"stop and break", casty.AckLate(), []int{3, 4, 5}},
+		{"idle", casty.KeepOpen(), []int{4, 5}},
+		{"cut and cancel", casty.KeepOpen(), []int{4, 5}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+				sink, producer := simtest.NewSink[int](t, left, 10)
+				simtest.Put(t, sink, 0, 1, 2, 3)
+				behavior := casty.StreamConsumer(producer, c.option, casty.IdleTimeout(time.Minute))
+				consumer := simtest.Spawn(t, right, "consumer", behavior)
+				source := must(casty.GetSource(t.Context(), right, consumer))
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				var loop sync.WaitGroup
+				loop.Go(func() {
+					for n := range source.All(ctx) {
+						if n < 3 {
+							continue
+						}
+						switch c.name {
+						case "Goexit":
+							runtime.Goexit()
+						case "stop and break":
+							casty.Stop(right, consumer)
+							return
+						case "cut and cancel": // the first Unsubscribe is lost
+							w.Cut(simnet.Route{})
+							cancel()
+						}
+					}
+				})
+				loop.Wait()
+				if c.name == "stop and break" {
+					// A consumer that is stopped waits for no answer, so the next could overtake its Unsubscribe.
+					synctest.Wait()
+				}
+				w.Disconnect("right")
+				simtest.Spawn(t, right, "consumer", simtest.Idle[int]) // the name is free
+				for _, err := range source.All(t.Context()) {
+					simtest.WantError(t, err, casty.ErrCancelled)
+				}
+				simtest.Put(t, sink, 4, 5)
+				go sink.Complete(t.Context())
+				got, err := simtest.Consume(t, left, producer)
+				simtest.NoError(t, err)
+				simtest.WantEqual(t, got, c.want)
+			})
+		})
+	}
+}
+
+// A KeepOpen loop is interrupted during the last element. It gets the error given to Fail, or the next loop does.
+func TestKeepOpenKeepsTheError(t *testing.T) {
+	for range 20 { // the loop's select chooses at random
+		simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+			sink, producer := simtest.NewSink[int](t, left, 1)
+			simtest.Put(t, sink, 0)
+			go sink.Fail(t.Context(), errors.New("no more"))
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			source := simtest.NewSource(t, right, "first", producer, casty.KeepOpen())
+			var err error
+			for _, err = range source.All(ctx) {
+				synctest.Wait() // until the end has arrived
+				cancel()
+			}
+			if errors.Is(err, context.Canceled) {
+				_, err = simtest.Consume(t, right, producer)
+			}
+			simtest.WantError(t, err, nil, "no more")
+		})
+	}
+}
+
+// When a consumer stops, elements may still wait for its loop. With KeepOpen, the loop gets them only if no other
+// consumer can. With AckLate, it always does.
+func TestLoopAfterItsConsumer(t *testing.T) {
+	waiting := []int{1, 2}
+	for _, c := range []struct {
+		end, with string
+		option    casty.StreamOption
+		gets      []int
+		want      error
+	}{
+		{"stops", "AckLate", casty.AckLate(), waiting, casty.ErrStopped},
+		{"stops", "KeepOpen", casty.KeepOpen(), nil, casty.ErrStopped},
+		{"is replaced", "AckLate", casty.AckLate(), waiting, casty.ErrCannotResume},
+		{"is replaced", "KeepOpen", casty.KeepOpen(), nil, casty.ErrCannotResume},
+		{"gives up", "AckLate", casty.AckLate(), waiting, casty.ErrUnreachable},
+		{"gives up", "KeepOpen", casty.KeepOpen(), nil, casty.ErrUnreachable},
+		{"loses its producer", "AckLate", casty.AckLate(), waiting, casty.ErrStopped},
+		{"loses its producer", "KeepOpen", casty.KeepOpen(), waiting, casty.ErrStopped},
+	} {
+		t.Run(c.end+" with "+c.with, func(t *testing.T) {
+			simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+				sink, r := simtest.NewStream(t, left, right, 4, c.option)
+				simtest.Put(t, sink, 0, 1, 2)
+				r.Gets(0)
+				synctest.Wait()
+				switch c.end {
+				case "stops":
+					casty.Stop(right, r.Consumer)
+					synctest.Wait()
+				case "is replaced":
+					reconnect := w.Disconnect("right")
+					time.AfterFunc(10*time.Second, reconnect)
+					simtest.NewReader(t, left, r.Producer).Gets(0, 1, 2)
+					time.Sleep(time.Minute)
+				case "gives up":
+					w.Disconnect("right")
+					time.Sleep(time.Minute)
+				case "loses its producer":
+					casty.Stop(left, r.Producer)
+					time.Sleep(time.Second)
+				}
+				r.Gets(c.gets...)
+				r.Ends(c.want)
+			})
+		})
+	}
+}
+
+// A consumer can panic, here in the log handler. Its loop does not wait for ever.
+func TestConsumerPanics(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.Config.Logger = slog.New(simtest.Tap(func(_ string, _, _ casty.Address, message any) {
+			if _, ok := message.(casty.StreamDemand[int]); ok {
+				panic("in the log handler")
+			}
+		}))
+		system := w.Node(t, "a")
+		_, r := simtest.NewStream(t, system, system, 0, casty.IdleTimeout(time.Minute))
+		r.Ends(casty.ErrStopped)
+	})
+}
+
+// Several consumers wait for a place that is taken. Each is refused at the next report of the first.
+func TestEveryRivalIsRefused(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, first := simtest.NewStream(t, left, right, 1)
+		simtest.Put(t, sink, 0)
+		first.Gets(0)
+		time.Sleep(200 * time.Millisecond)
+		remote := simtest.NewReader(t, right, first.Producer)
+		local := simtest.NewReader(t, left, first.Producer)
+		simtest.Takes(t, 0, time.Second, func() {
+			remote.Ends(casty.ErrAlreadySubscribed)
+			local.Ends(casty.ErrAlreadySubscribed)
+		})
+		last := simtest.NewReader(t, right, first.Producer) // this one learns that the stream is over
+		synctest.Wait()
+		w.Close(t, left)
+		simtest.Takes(t, 0, 0, func() { last.Ends(casty.ErrStopped) })
+	})
+}
+
+// A program may send StreamRefused itself. The text of an exported error then becomes that error.
+func TestRefusalKeepsItsError(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		r := simtest.NewReader(t, right, simtest.Spawn(t, left, "own", simtest.Idle[casty.StreamProducerMsg[int]]))
+		r.Consumer.Tell(left, casty.StreamRefused[int]{Reason: casty.ErrCannotResume.Error()})
+		r.Ends(casty.ErrCannotResume)
+	})
+}
+
+// A node restarts, and its new producer has the old one's name. A consumer of the old stream must not take elements of
+// the new one, even though its ref has no incarnation.
+func TestProducerIsReplacedUnderTheSameRef(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, producer := simtest.NewSink[int](t, left, 16)
+		r := simtest.NewReader(t, right, simtest.ParseRef[casty.StreamProducerMsg[int]](t, producer.String()))
+		simtest.Put(t, sink, 0, 1, 2)
+		r.Gets(0, 1, 2)
+		w.CutAll(5 * time.Second)
+		w.Close(t, left)
+		sink, _ = simtest.NewSink[int](t, w.Node(t, "left"), 16)
+		simtest.Put(t, sink, 0, 1, 2, 3, 4)
+		simtest.Takes(t, 0, 10*time.Second, func() { r.Ends(casty.ErrCannotResume) })
+	})
+}

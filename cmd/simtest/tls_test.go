@@ -1,0 +1,119 @@
+package simtest_test
+
+// Corner cases of TLS: certificates that must be refused, and callbacks that must not let a stranger in.
+
+import (
+	"crypto/tls"
+	"testing"
+	"time"
+
+	"casty"
+	"casty/cmd/simtest"
+)
+
+// Connect fails at once if either side cannot verify the other.
+func TestCertificateIsRefused(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		change func(client *tls.Config, expired tls.Certificate)
+	}{
+		{"the client's has expired", func(client *tls.Config, expired tls.Certificate) {
+			client.Certificates = []tls.Certificate{expired}
+		}},
+		{"the node's has another name", func(client *tls.Config, _ tls.Certificate) {
+			client.ServerName = "right"
+		}},
+		{"the node's is foreign", func(client *tls.Config, _ tls.Certificate) {
+			client.RootCAs = simtest.NewPool(simtest.NewCertificate(time.Hour))
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+				w.UseTLS("left")
+				expired := simtest.NewCertificate(-time.Hour)
+				w.Config.TLS.RootCAs.AddCert(expired.Leaf)
+				w.Node(t, "left")
+				cfg := w.ConfigFor("client", []string{"left:1"})
+				cfg.TLS = cfg.TLS.Clone()
+				c.change(cfg.TLS, expired)
+				wantUnverified(t, cfg)
+			})
+		})
+	}
+}
+
+// wantUnverified checks that Connect is refused because of a certificate, and does not try again.
+func wantUnverified(t *testing.T, cfg casty.Config) {
+	t.Helper()
+	simtest.Takes(t, 0, time.Second, func() {
+		_, err := casty.Connect(t.Context(), cfg)
+		simtest.WantError(t, err, nil, "has not been verified")
+	})
+}
+
+// A node requires a certificate, even if a callback of its configuration asks for none. A stranger with other settings
+// is not told about them, which would reveal those of the node.
+func TestCallbackThatAsksForNoCertificate(t *testing.T) {
+	for _, system := range []string{"casty", "other"} {
+		t.Run("the stranger's system is "+system, func(t *testing.T) {
+			simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+				w.UseTLS("careless")
+				chosen := w.Config.TLS.Clone()
+				w.Config.TLS.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return chosen, nil }
+				w.Node(t, "careless")
+				stranger := w.ConfigFor("stranger", []string{"careless:1"})
+				stranger.Name = system
+				stranger.TLS = &tls.Config{RootCAs: chosen.RootCAs}
+				wantUnverified(t, stranger)
+			})
+		})
+	}
+}
+
+// Whatever config GetConfigForClient returns, a peer gets in exactly if a configured CA has signed its certificate.
+func TestConfigForClient(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		chosen func(own []tls.Certificate, foreign tls.Certificate) *tls.Config
+	}{
+		{"none", func([]tls.Certificate, tls.Certificate) *tls.Config { return nil }},
+		{"only certificates", func(own []tls.Certificate, _ tls.Certificate) *tls.Config {
+			return &tls.Config{Certificates: own}
+		}},
+		{"foreign roots", func(own []tls.Certificate, foreign tls.Certificate) *tls.Config {
+			return &tls.Config{Certificates: own, RootCAs: simtest.NewPool(foreign)}
+		}},
+		{"verification without CAs", func(own []tls.Certificate, _ tls.Certificate) *tls.Config {
+			return &tls.Config{Certificates: own, ClientAuth: tls.RequireAndVerifyClientCert}
+		}},
+		{"any certificate will do", func(own []tls.Certificate, _ tls.Certificate) *tls.Config {
+			return &tls.Config{Certificates: own, ClientAuth: tls.RequireAnyClientCert}
+		}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+				w.UseTLS("left")
+				foreign := simtest.NewCertificate(time.Hour, "left")
+				chosen := c.chosen(w.Config.TLS.Certificates, foreign)
+				w.Config.TLS.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return chosen, nil }
+				w.Node(t, "left")
+				w.Client(t, "client", "left:1")
+
+				showForeign := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &foreign, nil }
+				stranger := w.ConfigFor("stranger", []string{"left:1"})
+				stranger.TLS = &tls.Config{RootCAs: w.Config.TLS.RootCAs, GetClientCertificate: showForeign}
+				wantUnverified(t, stranger)
+			})
+		})
+	}
+}
+
+// The zone of an IPv6 address is not part of the name that the certificate must have.
+func TestZoneWithTLS(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.UseTLS()
+		w.Node(t, "left")
+		resolve(w, "client", func(string) string { return "left:1" })
+		w.Client(t, "client", "[::1%eth0]:1") // ends the test if Connect fails
+	})
+}
