@@ -5,28 +5,7 @@
 //	go run ./cmd/steps 3    runs one
 //
 // Each step sends the alphabet to a slow consumer, and prints what has arrived. Read step1.go to step5.go in order.
-// Then come back for the exercises. At its end, main.go has two helpers for steps 3 to 5.
-//
-// # Exercises, for after step 5
-//
-// Make the change, predict what will arrive, and run the step. Then undo the change. The function in brackets shows
-// what the package does.
-//
-//  1. Set window to 20, which is more than a mailbox holds. Run step 2, and look at its first run, in which the network
-//     loses nothing. Then run step 3. Why does only one of them miss letters? [consumer.receiveBatch]
-//  2. In produce, delete the line after "ended = true", as if the network had lost that message. Run step 3. Then also
-//     set heartbeat to time.Hour. Which losses can no gap reveal? [producer.heartbeat]
-//  3. Let produce return as soon as it has sent StreamCompleted. Run step 4 a few times. What should the producer wait
-//     for? And what if that last acknowledgement is lost? [consumer.report]
-//  4. In streamFrom, use time.AfterFunc to spawn a second consumer after 30 milliseconds, with a name and a source of
-//     its own. Run step 3. What happens to the first consumer? [producer.handleOtherConsumer]
-//  5. In keepDirectory, believe what others say: set silence[host] to 0 for each host in a.Members. Run step 5. When is
-//     the closed node unlisted now? [receptionist.receive]
-//
-// For more, cmd/model tries every order of events in a small stream, and has 16 mistakes to plant. Its flag -h lists
-// them. Pick one, predict which messages lead to trouble, and compare:
-//
-//	go run ./cmd/model -bug gap
+// At its end, main.go has two helpers for steps 3 to 5. Afterwards, try the six exercises in cmd/steps/README.md.
 package main
 
 import (
@@ -72,7 +51,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 		got, asExpected := step.run()
 		fmt.Fprintf(stdout, "  Arrived: %s\n", got)
 		if !asExpected {
-			fmt.Fprintf(stderr, "steps: this is not the expected result of step %d\n", n)
+			fmt.Fprintf(stderr, "steps: this is not how step %d usually ends, so the program has been changed, or has failed\n", n)
 			return 1
 		}
 		fmt.Fprintf(stdout, "  %s\n", step.lesson)

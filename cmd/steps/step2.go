@@ -12,12 +12,14 @@ package main
 import (
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"time"
 )
 
 const (
-	window   = 4               // how many letters the consumer has room for
-	patience = 2 * time.Second // a step gives up when it has waited this long
+	window   = 4                     // how many letters the consumer has room for
+	moment   = 10 * time.Millisecond // how long it takes to use a letter
+	patience = 200                   // a step gives up when it has waited for this many moments
 	stuck    = " ... stuck"
 )
 
@@ -90,27 +92,32 @@ func putAlphabet(s *system) <-chan rune {
 	return sink
 }
 
-// readSlowly returns the letters from a source. It gives up if none has come for a long time.
+// readSlowly returns the letters from a source. It gives up if none has come for a long time. It measures that time in
+// short waits, so that a pause in a debugger counts as only one of them.
 func readSlowly(source <-chan rune) (got string) {
-	for {
+	for waits := 0; waits < patience; waits++ {
 		select {
 		case letter, open := <-source:
 			if !open {
 				return got
 			}
 			got += string(letter)
-			time.Sleep(10 * time.Millisecond)
-		case <-time.After(patience):
-			return got + stuck
+			waits = 0
+			time.Sleep(moment)
+		case <-time.After(moment):
 		}
 	}
+	return got + stuck
 }
 
 // lossy wraps a function that sends messages, so that it loses a share of them, as a network can. The losses are
 // random, but the same in every run with the same randomSeed.
 func lossy(share float64, randomSeed uint64, tell func(ref, any)) func(ref, any) {
+	var mu sync.Mutex // guards random, as several actors may send at once
 	random := rand.New(rand.NewPCG(randomSeed, 0))
 	return func(to ref, msg any) {
+		mu.Lock()
+		defer mu.Unlock()
 		if random.Float64() >= share {
 			tell(to, msg)
 		}

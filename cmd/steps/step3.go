@@ -21,7 +21,8 @@ type (
 	}
 	// StreamDemand means "I have everything before position Received; send everything before position Demand".
 	StreamDemand struct{ Received, Demand int }
-	// StreamElement means "these letters begin at position Seq".
+	// StreamElement means "these letters begin at position Seq". It may have no letters, and then only says how far
+	// the stream is. The producer sends such an empty one to answer the first Subscribe, and at every heartbeat.
 	StreamElement struct {
 		Seq      int
 		Elements []rune
@@ -59,8 +60,8 @@ func produce(self *actor, sink <-chan rune) {
 			switch m := msg.(type) {
 			case Subscribe:
 				consumer = m.Consumer
-				from := max(m.From, acked)                                     // a late message may ask for letters that are forgotten
-				self.tell(consumer, StreamElement{from, pending[from-acked:]}) // the first answer has no letters
+				from := max(m.From, acked) // a late message may ask for letters that are forgotten
+				self.tell(consumer, StreamElement{from, pending[from-acked:]})
 			case StreamDemand:
 				demand = max(demand, m.Demand)
 				if m.Received > acked {
@@ -82,17 +83,17 @@ func produce(self *actor, sink <-chan rune) {
 // consume is the behavior of the consumer. It tells the producer how far it is, at the start and after every event.
 func consume(self *actor, producer ref, source chan<- rune) {
 	var (
-		subscribed bool   // the producer has answered, and its latest message has shown no gap
-		received   int    // everything before this position has arrived
-		ready      []rune // the letters that have arrived, and wait to be taken from the source
-		ended      bool   // the end has arrived, and everything before it
+		mustSubscribe = true // until the producer answers, and again after a gap
+		received      int    // everything before this position has arrived
+		ready         []rune // the letters that have arrived, and wait to be taken from the source
+		ended         bool   // the end has arrived, and everything before it
 	)
 	tick := time.Tick(heartbeat)
 	for !ended || len(ready) > 0 {
-		if subscribed {
-			self.tell(producer, StreamDemand{Received: received, Demand: received + window - len(ready)})
-		} else {
+		if mustSubscribe {
 			self.tell(producer, Subscribe{Consumer: self.ref, From: received})
+		} else {
+			self.tell(producer, StreamDemand{Received: received, Demand: received + window - len(ready)})
 		}
 		var sourceIfReady chan<- rune
 		var next rune
@@ -105,34 +106,46 @@ func consume(self *actor, producer ref, source chan<- rune) {
 		case msg := <-self.mailbox:
 			switch m := msg.(type) {
 			case StreamElement:
-				subscribed = m.Seq <= received // false after a gap, so the consumer subscribes again
-				if until := m.Seq + len(m.Elements); subscribed && until > received {
-					ready = append(ready, m.Elements[received-m.Seq:]...) // skip the letters that it has already
-					received = until
+				mustSubscribe = m.Seq > received // a gap: the letters in between are lost
+				for i, letter := range m.Elements {
+					if m.Seq+i == received { // take only the letter that comes next
+						ready = append(ready, letter)
+						received++
+					}
 				}
 			case StreamCompleted:
-				gap := m.Seq > received
-				subscribed, ended = !gap, !gap
+				mustSubscribe = m.Seq > received
+				ended = m.Seq == received
 			}
 		case <-tick:
 		case <-self.ctx.Done():
 			return
 		}
 	}
-	close(source)
+	close(source) // and just leave; in the package, and in exercise 6, the two ends agree on the end
+}
+
+// losingFirstEnd wraps tell, so that it loses the first StreamCompleted. Only a heartbeat can repair that loss.
+func losingFirstEnd(tell func(ref, any)) func(ref, any) {
+	lost := false
+	return func(to ref, msg any) {
+		if _, isEnd := msg.(StreamCompleted); isEnd && !lost {
+			lost = true
+			return
+		}
+		tell(to, msg)
+	}
 }
 
 func step3() (string, bool) {
 	left, right := newSystem("left"), newSystem("right")
 	defer left.close()
 	defer right.close()
-	left.tell, right.tell = lossy(0.2, 4, right.deliver), lossy(0.2, 6, left.deliver) // as in step 2
-	got := streamFrom(spawnProducer(left), right)                                     // both are in main.go; they spawn consume and produce
+	left.tell = losingFirstEnd(lossy(0.2, 4, right.deliver))
+	right.tell = lossy(0.2, 6, left.deliver)
+	got := streamFrom(spawnProducer(left), right) // both are in main.go; they spawn consume and produce
 	return got, got == alphabet
 }
 
-// These ends take a shortcut: the consumer just leaves, and the producer runs until its system is closed. In the
-// package, they agree on the end.
-//
 // In the package: [producer.run], [producer.send], [producer.serve], [producer.acknowledge], [producer.heartbeat],
 // [consumer.run], [consumer.report], [consumer.receiveBatch], [consumer.resubscribe] and [consumer.receiveEnd].

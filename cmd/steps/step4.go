@@ -55,6 +55,10 @@ func startNode() *node {
 
 // send puts a message into the outbox for its host. A full outbox loses it, as a full mailbox does.
 func (n *node) send(to ref, msg any) {
+	if to.Host == n.host { // an actor on this node needs no connection
+		n.deliver(to, msg)
+		return
+	}
 	entry, existed := n.outboxes.LoadOrStore(to.Host, make(chan envelope, mailboxSize))
 	outbox := entry.(chan envelope)
 	select {
@@ -72,7 +76,7 @@ func (n *node) keepWriting(host string, outbox <-chan envelope) {
 		if err := n.write(host, outbox); err != nil && !errors.As(err, new(net.Error)) {
 			log.Print(err)
 		}
-		time.Sleep(heartbeat)
+		time.Sleep(moment)
 	}
 }
 
@@ -99,7 +103,6 @@ func (n *node) write(host string, outbox <-chan envelope) error {
 }
 
 func (n *node) accept(listener net.Listener) {
-	random := rand.New(rand.NewPCG(1, 0))
 	for {
 		conn, err := listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -107,18 +110,17 @@ func (n *node) accept(listener net.Listener) {
 		} else if err != nil {
 			log.Fatal(err)
 		}
-		cutAfter := 1 + random.IntN(10)
-		n.running.Go(func() { n.read(conn, cutAfter) })
+		n.running.Go(func() { n.read(conn) })
 	}
 }
 
-// read delivers some messages from a connection, and then cuts it.
-func (n *node) read(conn net.Conn, cutAfter int) {
+// read delivers up to ten messages from a connection, and then cuts it.
+func (n *node) read(conn net.Conn) {
 	defer conn.Close()
 	unregister := context.AfterFunc(n.ctx, func() { conn.Close() }) // interrupts Decode when the node closes
 	defer unregister()
 	decoder := gob.NewDecoder(conn)
-	for range cutAfter {
+	for range 1 + rand.IntN(10) {
 		var e envelope
 		if decoder.Decode(&e) != nil {
 			return // the connection is of no more use; the other node dials again

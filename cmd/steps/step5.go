@@ -6,8 +6,8 @@ package main
 // the name of a service, and the address of one node, called the seed.
 //
 // A central registry would be a single point of failure. Instead, every node has a receptionist, an actor that tells
-// the others which services its node has. Again, whatever matters is repeated at every heartbeat. So a lost
-// announcement does no harm, and silence means that a node is gone.
+// the others which services its node has. It repeats that at every heartbeat, so a lost announcement does no harm. A
+// node that stays silent is unlisted, although it may only be slow. In the package, it must also be disconnected.
 
 import (
 	"encoding/gob"
@@ -80,13 +80,13 @@ func (d *directory) lookup(name string) ref {
 	return ref{}
 }
 
-// eventually checks a condition at every heartbeat, and reports whether it has become true in time.
+// eventually checks a condition again and again, and reports whether it has become true in time.
 func eventually(condition func() bool) bool {
-	for waited := time.Duration(0); waited < patience; waited += heartbeat {
+	for range patience {
 		if condition() {
 			return true
 		}
-		time.Sleep(heartbeat)
+		time.Sleep(moment)
 	}
 	return false
 }
@@ -115,5 +115,4 @@ func step5() (string, bool) {
 	return result + "The closed node is unlisted.", got == alphabet && cuts > 0
 }
 
-// In the package: [Register], [Lookup], [Listings], [receptionist.run], [receptionist.announceTo],
-// [receptionist.receive] and [receptionist.countSilence].
+// In the package: [Register], [Lookup], [receptionist.run], [receptionist.receive] and [receptionist.countSilence].

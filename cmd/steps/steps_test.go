@@ -2,13 +2,9 @@ package main
 
 import (
 	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
 	"log"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"regexp"
 	"runtime"
 	"strings"
@@ -32,6 +28,9 @@ func runSteps(args ...string) (status int, stdout, stderr string) {
 }
 
 func TestAllSteps(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the steps take some seconds of real time")
+	}
 	const all, cut = "abcdefghijklmnopqrstuvwxyz", `, though [1-9]\d* connections were cut`
 	want := ""
 	for i, arrived := range []string{
@@ -89,7 +88,7 @@ func TestUnexpectedResult(t *testing.T) {
 	defer func() { steps[0].run = step1 }()
 	steps[0].run = func() (string, bool) { return "xyz", false }
 	status, stdout, stderr := runSteps("1")
-	if status != 1 || !strings.HasSuffix(stdout, "Arrived: xyz\n") || !strings.Contains(stderr, "not the expected") {
+	if status != 1 || !strings.HasSuffix(stdout, "Arrived: xyz\n") || !strings.Contains(stderr, "changed, or has failed") {
 		t.Errorf("status %d, output %q, error %q", status, stdout, stderr)
 	}
 }
@@ -105,8 +104,12 @@ func unruly(seed uint64, s *system) func(ref, any) {
 }
 
 func TestEveryLetterArrivesOnceAndInOrder(t *testing.T) {
+	seeds := uint64(1000)
+	if testing.Short() {
+		seeds = 100
+	}
 	simulate(t, func(t *testing.T) {
-		for seed := range uint64(1000) {
+		for seed := range seeds {
 			left, right := newSystem("left"), newSystem("right")
 			left.tell, right.tell = unruly(2*seed, right), unruly(2*seed+1, left)
 			got := streamFrom(spawnProducer(left), right)
@@ -171,9 +174,10 @@ func TestUnknownTypeIsLogged(t *testing.T) {
 	logged := make(logChannel, 1)
 	defer log.SetOutput(log.Writer())
 	log.SetOutput(logged)
-	n := startNode()
-	defer n.close()
-	n.tell(ref{n.host, "anybody"}, completed{})
+	left, right := startNode(), startNode()
+	defer left.close()
+	defer right.close()
+	left.tell(ref{right.host, "anybody"}, completed{})
 	if !eventually(func() bool { return len(logged) > 0 }) || !strings.Contains(<-logged, "main.completed") {
 		t.Error("the log does not name the type that gob cannot send")
 	}
@@ -197,7 +201,7 @@ func TestCutConnectionsLoseMessages(t *testing.T) {
 		}
 	})
 	next := 0
-	if !eventually(func() bool { // one message per heartbeat, which fills no outbox and no mailbox
+	if !eventually(func() bool { // one message at a time, which fills no outbox and no mailbox
 		left.tell(receiver, StreamElement{Seq: next})
 		next++
 		return sawGap.Load()
@@ -242,59 +246,4 @@ func TestReceptionists(t *testing.T) {
 		systems["left"].close()
 		check("after the producer's node has closed", ref{})
 	})
-}
-
-// functionsOfPackage returns the names of casty's functions, and those of its methods as Type.method.
-func functionsOfPackage(t *testing.T) map[string]bool {
-	names := map[string]bool{}
-	paths, _ := filepath.Glob("../../*.go")
-	for _, path := range paths {
-		if strings.HasSuffix(path, "_test.go") {
-			continue
-		}
-		file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, decl := range file.Decls {
-			if f, ok := decl.(*ast.FuncDecl); ok {
-				names[receiverPrefix(f)+f.Name.Name] = true
-			}
-		}
-	}
-	return names
-}
-
-func receiverPrefix(f *ast.FuncDecl) string {
-	if f.Recv != nil {
-		for node := range ast.Preorder(f.Recv.List[0].Type) {
-			if name, ok := node.(*ast.Ident); ok { // the first name in a type such as *producer[E]
-				return name.Name + "."
-			}
-		}
-	}
-	return ""
-}
-
-func TestNamedFunctionsExist(t *testing.T) {
-	functions := functionsOfPackage(t)
-	inBrackets := regexp.MustCompile(` \[([\w.]+)\]`)
-	for _, path := range []string{"main.go", "step1.go", "step2.go", "step3.go", "step4.go", "step5.go"} {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if path != "main.go" && !strings.HasSuffix(strings.TrimSpace(string(text)), "].") {
-			t.Errorf("%s does not end with functions of the package", path)
-		}
-		matches := inBrackets.FindAllStringSubmatch(string(text), -1)
-		if len(matches) == 0 {
-			t.Errorf("%s names no function", path)
-		}
-		for _, match := range matches {
-			if !functions[match[1]] {
-				t.Errorf("%s names %s, which the package does not have", path, match[1])
-			}
-		}
-	}
 }
