@@ -24,7 +24,8 @@ func TestAgreeOnTheEnd(t *testing.T) {
 	check := func(l loss) *trial {
 		r := runTrial(t, l)
 		if r.problem != "" {
-			fmt.Fprintf(t.Output(), "When %v,\n%s.\n\nThe last things that happened:\n%s", l, r.problem, r.lastEvents())
+			fmt.Fprintf(t.Output(), "When %v,\n%s.\n\n", l, r.problem)
+			fmt.Fprintf(t.Output(), "The last events, with repeats counted where they first happened:\n%s", r.lastEvents())
 			t.FailNow()
 		}
 		return r
@@ -77,8 +78,8 @@ type trial struct {
 	timesSeen   map[string]int  // by event
 }
 
-func runTrial(t *testing.T, l loss) *trial {
-	r := &trial{loss: l, timesSent: map[message]int{}, timesSeen: map[string]int{}}
+func runTrial(t *testing.T, l loss) (r *trial) {
+	r = &trial{loss: l, timesSent: map[message]int{}, timesSeen: map[string]int{}}
 	// An attempt may be waiting somewhere without looking at ctx. Then synctest panics, as a goroutine is left behind,
 	// but the trial's own account of the problem is more helpful.
 	defer func() {
@@ -92,7 +93,7 @@ func runTrial(t *testing.T, l loss) *trial {
 		r.problem = r.stream(left, right)
 		left.stop()
 		right.stop()
-		time.Sleep(heartbeat) // lets the goroutines return; close would wait forever for one that does not
+		time.Sleep(stopWithin * heartbeat) // lets the goroutines return; close would wait forever for one that does not
 	})
 	return r
 }
@@ -122,12 +123,13 @@ func (r *trial) stream(left, right *system) (problem string) {
 		running = append(running, "the consumer")
 	}
 	if len(running) > 0 {
-		return fmt.Sprintf("every letter arrives, but %s will not stop within %d heartbeats", strings.Join(running, " and "), stopWithin)
+		who := strings.Join(running, " and ")
+		return fmt.Sprintf("every letter arrives, but %s will not stop within %d heartbeats", who, stopWithin)
 	}
 	return ""
 }
 
-// spawn starts the only actor of a system. It also returns a channel that is closed when the actor has stopped by itself.
+// spawn starts the only actor of a system. The channel is closed when the actor has stopped by itself.
 func (r *trial) spawn(s *system, behavior func(*actor)) (ref, <-chan struct{}) {
 	stopped := make(chan struct{})
 	return s.spawn(s.host, func(self *actor) {

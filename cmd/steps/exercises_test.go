@@ -129,8 +129,11 @@ func checkConsole(t *testing.T, module, console, varying string) {
 		mustFail := slices.Contains(shown, "exit status 1") || slices.Contains(shown, "FAIL")
 		for _, flags := range []string{"", "", "", "-race", "-race"} {
 			output, ok := runIn(t, module, command, flags)
-			if ok == mustFail || strings.Contains(output, "DATA RACE") {
-				t.Fatalf("%s: success is %v, want %v, and no data race:\n%s", command, ok, !mustFail, output)
+			if strings.Contains(output, "DATA RACE") {
+				t.Fatalf("%s has a data race:\n%s", command, output)
+			}
+			if ok == mustFail {
+				t.Fatalf("%s: success is %v, want %v:\n%s", command, ok, !mustFail, output)
 			}
 			for _, line := range shown {
 				if !patternFor(strings.TrimSpace(line), varying).MatchString(output) {

@@ -51,7 +51,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 		got, asExpected := step.run()
 		fmt.Fprintf(stdout, "  Arrived: %s\n", got)
 		if !asExpected {
-			fmt.Fprintf(stderr, "steps: this is not how step %d usually ends, so the program has been changed, or has failed\n", n)
+			fmt.Fprintf(stderr, "steps: step %d usually ends differently: the program has been changed, or has failed\n", n)
 			return 1
 		}
 		fmt.Fprintf(stdout, "  %s\n", step.lesson)

@@ -139,4 +139,4 @@ func step4() (string, bool) {
 	return fmt.Sprintf("%s, though %d connections were cut", got, cuts), got == alphabet && cuts > 0
 }
 
-// In the package: [StartNode], [transport.send], [transport.findOrDial], [link.write], [transport.accept], [link.read].
+// In the package: [StartNode], [transport.send], [transport.findOrDial], [transport.write] and [link.read].
