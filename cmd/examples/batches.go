@@ -101,6 +101,8 @@ func writeBatches(ctx context.Context, client *casty.System, producer rowProduce
 			return fmt.Errorf("write %d rows: %w", len(rows), err)
 		}
 	}
+	// Complete waits for the consumer's last message, which the consumer repeats until it is answered or has timed out.
+	<-consumer.Watch(context.Background(), client)
 	return nil
 }
 

@@ -36,7 +36,11 @@ func simulate(t *testing.T, test func(*testing.T, simulation)) {
 }
 
 func (s simulation) config(host string, seeds ...string) casty.Config {
-	cfg := casty.Config{Listener: s.network.Listen(host), Dial: s.network.Dialer(host), Logger: slog.New(slog.DiscardHandler)}
+	cfg := casty.Config{
+		Listener: s.network.Listen(host),
+		Dial:     s.network.Dialer(host),
+		Logger:   slog.New(slog.DiscardHandler),
+	}
 	for _, seed := range seeds {
 		cfg.Seeds = append(cfg.Seeds, seed+":1")
 	}
@@ -194,7 +198,8 @@ func (s simulation) startServer(open Opener) *task {
 }
 
 func (s simulation) startDownload(path string) *task {
-	return s.start("client", func(ctx context.Context, cfg casty.Config) error { return download(ctx, cfg, "log", path) }, "server")
+	main := func(ctx context.Context, cfg casty.Config) error { return download(ctx, cfg, "log", path) }
+	return s.start("client", main, "server")
 }
 
 func wantReaders(t *testing.T, file *growingFile, want int) {
@@ -334,7 +339,8 @@ func (s simulation) startQueue(streams, from, to int) (*task, chan<- Job) {
 	for id := from; id < to; id++ {
 		jobs <- Job{ID: id}
 	}
-	return s.start("queue", func(ctx context.Context, cfg casty.Config) error { return serveJobs(ctx, cfg, streams, jobs) }), jobs
+	main := func(ctx context.Context, cfg casty.Config) error { return serveJobs(ctx, cfg, streams, jobs) }
+	return s.start("queue", main), jobs
 }
 
 func (s simulation) startWorker(host string, do func(Job) error) *task {
@@ -465,6 +471,17 @@ func TestBatchesHaveTheWantedSize(t *testing.T) {
 	})
 }
 
+func TestExportCompletesThoughTheLastAcknowledgementIsLost(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		exporter := s.startExporter(1, nil)
+		importer := s.startImporter(newTally(), new(atomic.Int64))
+		time.Sleep(500 * time.Millisecond) // until the only write is under way
+		s.isolate("importer", 10*time.Second)
+		s.wantEnd(importer, nil)
+		s.wantEnd(exporter, nil)
+	})
+}
+
 func TestImporterLearnsThatTheExportHasFailed(t *testing.T) {
 	simulate(t, func(t *testing.T, s simulation) {
 		store := newTally()
@@ -481,12 +498,32 @@ func TestImporterLearnsThatTheExportHasFailed(t *testing.T) {
 
 // ---- stage
 
+func TestCancellationOutlastsABrokenConnection(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		s.start("sensor", func(ctx context.Context, cfg casty.Config) error {
+			return measure(ctx, cfg, func(ctx context.Context) (Celsius, error) {
+				<-ctx.Done()
+				return 0, ctx.Err()
+			})
+		})
+		converter := s.start("converter", convert, "sensor")
+		last := s.start("display", func(ctx context.Context, cfg casty.Config) error {
+			return display(ctx, cfg, func(Fahrenheit) error { return nil })
+		}, "converter")
+		time.Sleep(5 * time.Second)
+		time.AfterFunc(time.Second, last.cancel)
+		s.isolate("display", 10*time.Second)
+		s.wantEnd(last, context.Canceled)
+		s.wantEnd(converter, casty.ErrCancelled)
+	})
+}
+
 func TestBackPressureAndCancellationPassThroughTheStage(t *testing.T) {
 	simulate(t, func(t *testing.T, s simulation) {
 		var readings atomic.Int64
 		sensor := s.start("sensor", func(ctx context.Context, cfg casty.Config) error {
 			return measure(ctx, cfg, func(context.Context) (Celsius, error) {
-				time.Sleep(time.Millisecond)
+				time.Sleep(10 * time.Millisecond) // 6,000 a minute
 				return Celsius(readings.Add(1)), nil
 			})
 		})
@@ -501,7 +538,7 @@ func TestBackPressureAndCancellationPassThroughTheStage(t *testing.T) {
 		s.wantEnd(last, broken)
 		s.wantEnd(converter, casty.ErrCancelled)
 		s.wantEnd(sensor, casty.ErrCancelled)
-		if got := readings.Load(); got > 10_000 { // two windows of 4096 at most, and two buffers
+		if got := readings.Load(); got > 1000 { // two windows of 256 and two buffers hold about 550
 			t.Errorf("the sensor has made %d readings while the display was stuck", got)
 		}
 	})

@@ -75,7 +75,7 @@ the converter is interrupted
   display   shows 212 °F
   sensor    returns .*: cancelled by the consumer
   converter returns .*: context canceled.*
-  display   returns .*: (context canceled.*|the producer has stopped)
+  display   returns .*: (context canceled.*|the producer has stopped|unreachable.*)
 `,
 }
 

@@ -3,8 +3,8 @@
 //	sensor ── Celsius ──▶ converter ── Fahrenheit ──▶ display
 //
 // The stage passes back pressure upstream. It passes completion and failure downstream, after the elements before them.
-// It passes a cancellation upstream even while no element flows, provided that it can reach the sensor at that moment.
-// If the stage is interrupted, both of its streams end with an error.
+// It passes a cancellation upstream, even while no element flows. If the stage is interrupted, both of its streams end
+// with an error.
 //
 // It does not guarantee delivery from end to end, because an acknowledgement covers one hop. When the sensor's process
 // returns nil, the stage has its readings, but the display may never get them. If the stage or the display is killed,
@@ -28,6 +28,11 @@ type (
 	Fahrenheit float64
 )
 
+type (
+	streamKey[E any]  = casty.ServiceKey[casty.StreamProducerMsg[E]]
+	producerOf[E any] = casty.ActorRef[casty.StreamProducerMsg[E]]
+)
+
 var (
 	celsiusKey    = casty.NewServiceKey[casty.StreamProducerMsg[Celsius]]("celsius")
 	fahrenheitKey = casty.NewServiceKey[casty.StreamProducerMsg[Fahrenheit]]("fahrenheit")
@@ -39,12 +44,8 @@ func convert(ctx context.Context, cfg casty.Config) error {
 	if err != nil {
 		return err
 	}
-	defer node.Close() // also stops the consumer and the producer
+	defer node.Close()
 
-	source, err := subscribe(ctx, node, celsiusKey)
-	if err != nil {
-		return err
-	}
 	producer, sink, err := offer(ctx, node, fahrenheitKey)
 	if err != nil {
 		return err
@@ -62,24 +63,14 @@ func convert(ctx context.Context, cfg casty.Config) error {
 		}
 	}()
 
-	if err := convertAll(ctx, source, sink); err != nil {
+	err = forEach(ctx, node, celsiusKey, func(reading Celsius) error {
+		return sink.Put(ctx, Fahrenheit(reading*9/5+32))
+	})
+	if err != nil {
 		sink.Fail(ctx, err) // passes the failure downstream; its own error would add nothing to err
 		return err
 	}
 	return sink.Complete(ctx)
-}
-
-// convertAll is the stage's loop. If it ends early, that cancels the stream from the sensor.
-func convertAll(ctx context.Context, source *casty.SourceRef[Celsius], sink *casty.SinkRef[Fahrenheit]) error {
-	for reading, err := range source.All(ctx) {
-		if err != nil {
-			return err
-		}
-		if err := sink.Put(ctx, Fahrenheit(reading*9/5+32)); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // measure is the sensor's process. It calls read until that returns an error, which is io.EOF after the last reading.
@@ -118,26 +109,11 @@ func display(ctx context.Context, cfg casty.Config, show func(Fahrenheit) error)
 		return err
 	}
 	defer client.Close()
-
-	source, err := subscribe(ctx, client, fahrenheitKey)
-	if err != nil {
-		return err
-	}
-	for reading, err := range source.All(ctx) {
-		if err != nil {
-			return err
-		}
-		if err := show(reading); err != nil {
-			return err
-		}
-	}
-	return nil
+	return forEach(ctx, client, fahrenheitKey, show)
 }
 
 // offer starts a producer that others can find by key.
-func offer[E any](ctx context.Context, node *casty.System, key casty.ServiceKey[casty.StreamProducerMsg[E]]) (
-	casty.ActorRef[casty.StreamProducerMsg[E]], *casty.SinkRef[E], error,
-) {
+func offer[E any](ctx context.Context, node *casty.System, key streamKey[E]) (producerOf[E], *casty.SinkRef[E], error) {
 	producer, err := casty.Spawn(node, key.Name, casty.Discoverable(key, casty.StreamProducer[E](16)))
 	if err != nil {
 		return producer, nil, err
@@ -146,22 +122,45 @@ func offer[E any](ctx context.Context, node *casty.System, key casty.ServiceKey[
 	return producer, sink, err
 }
 
-// subscribe waits until a producer is listed under key, and starts a consumer for it. The caller must loop over the
-// source or close the system, because the consumer holds the stream until then.
-func subscribe[E any](ctx context.Context, system *casty.System, key casty.ServiceKey[casty.StreamProducerMsg[E]]) (
-	*casty.SourceRef[E], error,
-) {
+// find waits until a producer is listed under key.
+func find[E any](ctx context.Context, system *casty.System, key streamKey[E]) (producerOf[E], error) {
 	for listing := range casty.Listings(ctx, system, key) {
-		if len(listing.Instances) == 0 {
-			continue
+		if len(listing.Instances) > 0 {
+			return listing.Instances[0].Ref, nil
 		}
-		consumer, err := casty.Spawn(system, key.Name+"-"+rand.Text(), casty.StreamConsumer(listing.Instances[0].Ref))
-		if err != nil {
-			return nil, err
-		}
-		return casty.GetSource(ctx, system, consumer)
 	}
-	return nil, context.Cause(ctx)
+	return producerOf[E]{}, context.Cause(ctx)
+}
+
+// forEach calls handle for each element of the stream under key. If handle fails or ctx is cancelled, it cancels the
+// stream.
+func forEach[E any](ctx context.Context, system *casty.System, key streamKey[E], handle func(E) error) error {
+	producer, err := find(ctx, system, key)
+	if err != nil {
+		return err
+	}
+	consumer, err := casty.Spawn(system, key.Name+"-"+rand.Text(), casty.StreamConsumer(producer))
+	if err != nil {
+		return err
+	}
+	defer casty.Stop(system, consumer)
+	source, err := casty.GetSource(ctx, system, consumer)
+	if err != nil {
+		return err
+	}
+
+	// A producer that does not learn how the loop has ended waits for another consumer. So wait for this one to stop:
+	// it repeats its last message until the producer answers, or for 30 seconds, the default PeerTimeout.
+	defer func() { <-consumer.Watch(context.Background(), system) }()
+	for element, err := range source.All(ctx) {
+		if err != nil {
+			return err
+		}
+		if err := handle(element); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // ==== Copy down to here. The rest is the demonstration. ====
