@@ -24,7 +24,10 @@ func NoError(t testing.TB, err error) {
 // WantError checks that err wraps another error, unless that is nil, and that it contains each text.
 func WantError(t testing.TB, err, is error, texts ...string) {
 	t.Helper()
-	if err == nil || is != nil && !errors.Is(err, is) {
+	if err == nil {
+		t.Fatal("got no error, want one")
+	}
+	if is != nil && !errors.Is(err, is) {
 		t.Fatalf("got error %v, want %v", err, is)
 	}
 	for _, text := range texts {

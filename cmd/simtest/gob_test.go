@@ -61,6 +61,7 @@ func TestConnectionOutlivesBadMessages(t *testing.T) {
 			wantFailure(echo, simtest.Fault("encode reply"), casty.ErrUnsendable)
 			wantFailure(echo, simtest.Fault("decode reply"), casty.ErrUnsendable)
 			simtest.WantEcho[any](t, right, echo, "hello")
+			wantFailure(echo, simtest.Fault("decode"), casty.ErrUnsendable)          // the decoder has recovered
 			wantFailure(echo, simtest.Fault("exit in decode"), casty.ErrUnreachable) // only this one ends the connection
 		})
 	})
