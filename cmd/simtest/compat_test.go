@@ -129,6 +129,37 @@ func TestProgramOf4fc5585(t *testing.T) {
 	var _ casty.StreamConsumerMsg[int] = casty.Subscribed[int]{Seq: 0, Fields: []string{}}
 }
 
+// This program uses what commit 3355d21 offered in addition: KeepOpen and Batches.
+func TestProgramOf3355d21(t *testing.T) {
+	ctx, system := t.Context(), casty.NewSystem(casty.Config{})
+	defer system.Close()
+	producer := must(casty.Spawn(system, "producer", casty.StreamProducer[int](8)))
+	sink := must(casty.GetSink(ctx, system, producer))
+	for n := range 3 {
+		check(sink.Put(ctx, n))
+	}
+	newSource := func() *casty.SourceRef[int] {
+		var keepOpen casty.StreamOption = casty.KeepOpen()
+		consumer := must(casty.Spawn(system, "consumer", casty.StreamConsumer(producer, keepOpen)))
+		return must(casty.GetSource(ctx, system, consumer))
+	}
+	for n := range newSource().All(ctx) {
+		if n == 1 {
+			break // leaves this element, the stream and the name to the next consumer
+		}
+	}
+	completed := make(chan error, 1)
+	go func() { completed <- sink.Complete(ctx) }()
+	var batches iter.Seq2[[]int, error] = newSource().Batches(ctx)
+	var rest []int
+	for batch, err := range batches {
+		check(err)
+		rest = append(rest, batch...)
+	}
+	wantEqual(t, rest, []int{1, 2})
+	check(<-completed)
+}
+
 func check(err error) {
 	if err != nil {
 		panic(err)

@@ -157,6 +157,9 @@ func (r *run) servedWell() {
 func (r *run) ends(over <-chan bool) {
 	rounds := time.Duration(1 + r.Elements/max(1, r.Window/2))
 	limit := time.Minute + r.PeerTimeout + rounds*6*r.Conditions.Latency + time.Duration(r.Elements)*r.Pause + time.Duration(r.Deaths)*15*time.Second
+	if r.BusyStreams > 0 { // allow for carrying their bytes twice, as some are lost
+		limit += time.Duration(2*r.BusyStreams*busyBytes/r.Conditions.Rate) * time.Second
+	}
 	select {
 	case <-over:
 	case <-time.After(limit):
@@ -199,5 +202,12 @@ func (r *run) nothingTwice() {
 func (r *run) fitsWindow(batch []element) {
 	if len(batch) == 0 || len(batch) > cmp.Or(r.Window, 4096) {
 		r.Errorf("a batch has %d elements", len(batch))
+	}
+}
+
+// 13. Busy streams that share a slow connection all deliver everything, unless a process is killed, which cancels ctx.
+func (r *run) survivesSharing(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil {
+		r.Errorf("a busy stream has failed: %v", err)
 	}
 }

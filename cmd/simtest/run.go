@@ -38,6 +38,8 @@ type run struct {
 	putErr   error     // the last error of the sink
 	finished chan bool // is closed when the producer has stopped
 
+	stopBusy context.CancelFunc // ends the busy streams
+
 	consumers []*casty.System // where they run, one after another
 	readings  []*reading
 	reading   sync.WaitGroup
@@ -65,6 +67,8 @@ func (r *run) run() {
 	r.Config.Logger, r.Config.Mailbox, r.Config.MaxMessage = slog.New(Tap(r.record)), r.Mailbox, maxMessage
 	first := r.start()
 	there, back := Spawn(r.T, first, "there", Echo[int]), Spawn(r.T, r.at, "back", Echo[int])
+	var busy context.Context
+	busy, r.stopBusy = context.WithCancel(r.Context())
 	over := make(chan bool)
 	go func() {
 		var users sync.WaitGroup
@@ -73,6 +77,7 @@ func (r *run) run() {
 		users.Go(func() { r.consume(first) })
 		users.Go(func() { r.ask(r.at, there) })
 		users.Go(func() { r.ask(first, back) })
+		users.Go(func() { r.fillConnection(busy, first) })
 		users.Wait()
 		r.reading.Wait()
 		close(over)
@@ -164,6 +169,7 @@ func (r *run) strike(random *rand.Rand) (repair func()) {
 
 // kill ends a system. If it crashes, nobody is told.
 func (r *run) kill(system *casty.System, death string) {
+	r.stopBusy()
 	if death == "crash" {
 		r.Disconnect(r.Systems()[system])
 	}

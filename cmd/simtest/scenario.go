@@ -32,6 +32,9 @@ type scenario struct {
 	Deaths      int    // how many consumers die, or leave the stream open, each after as many elements more
 	Panics      bool   // with the ending "break", the loop panics instead
 	Return      bool   // consumers that were cut off come back and take the place from each other
+
+	BusyStreams int // how many other streams fill the first consumer's connection, which is slow then
+	BusyElement int // the size of their elements, in bytes
 }
 
 var (
@@ -40,7 +43,10 @@ var (
 	deaths  = []string{"stop", "close", "crash", "cut off"}
 )
 
-const maxMessage = 128 << 10 // in these scenarios
+const (
+	maxMessage = 128 << 10        // in these scenarios
+	patient    = 90 * time.Second // a PeerTimeout that outlasts every fault
+)
 
 func newScenario(seed uint64) scenario {
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -63,7 +69,7 @@ func newScenario(seed uint64) scenario {
 		},
 		Mailbox:     pick(r, 0, 0, 0, 2, 4),
 		Faults:      r.IntN(5),
-		PeerTimeout: pick(r, 90*time.Second, 90*time.Second, 90*time.Second, 5*time.Second),
+		PeerTimeout: pick(r, patient, patient, patient, 5*time.Second),
 		Ending:      pick(r, endings...),
 		Death:       pick(r, deaths...),
 		Deaths:      pick(r, 1, 1, 2, 2+r.IntN(4)),
@@ -82,6 +88,10 @@ func newScenario(seed uint64) scenario {
 		s.Ending, s.Elements = pick(r, faults...), s.Elements+1
 	}
 	s.KeepOpen, s.Batches, s.Panics = r.IntN(3) == 0, r.IntN(3) == 0, r.IntN(3) == 0
+	if s.Consumer != "same" && s.Mailbox == 0 && r.IntN(4) == 0 {
+		s.BusyStreams, s.BusyElement = 2+r.IntN(4), pick(r, 2<<10, 100<<10)
+		s.Conditions.Rate, s.Conditions.Segment, s.Conditions.Buffer = pick(r, 50_000, 200_000), 8<<10, 64<<10
+	}
 	return s
 }
 
