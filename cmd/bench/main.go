@@ -1,11 +1,11 @@
-// Command bench measures how fast casty is. It takes about a minute and a half:
+// Command bench measures how fast casty is. It takes about two minutes:
 //
 //	go run ./cmd/bench
 //
 // Each figure comes from two new processes, which talk over TCP on this machine. For the ratios,
 // they take turns with two that use only encoding/gob, with the same window. So other programs
-// slow down both. An element has two strings, a float and an integer, and the slow link of the small
-// stream carries 10 MB per second. On a virtual machine without other work:
+// slow down both. An element has two strings, a float and an integer, and the slow link, which the
+// small stream also takes, carries 10 MB per second. On a virtual machine without other work:
 //
 //	go1.26.8, linux/amd64, 2 processors, medians of 5
 //
@@ -52,6 +52,8 @@ import (
 	"os/exec"
 	"runtime"
 	"slices"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 )
@@ -65,6 +67,7 @@ var (
 	batch   = flag.Int("batch", 64, "how many elements gob sends at once")
 	size    = flag.Int("size", 0, "the bytes in an element, in addition to a few small fields")
 	streams = flag.Int("streams", 1, "how many streams share the connection")
+	period  = flag.Duration("period", 5*time.Second, "for how long the shares of streams are measured")
 	to      = flag.String("to", "", "send to this `address`")
 )
 
@@ -80,7 +83,7 @@ func main() {
 	switch what := flag.Arg(0); {
 	case what == "":
 		report()
-	case !slices.Contains([]string{"stream", "messages", "slowest", "gap", "memory", "full"}, what):
+	case !slices.Contains([]string{"stream", "messages", "slowest", "shares", "gap", "memory", "full"}, what):
 		fmt.Fprintf(os.Stderr, "bench: cannot measure %q\n", what)
 		os.Exit(2)
 	case *to != "":
@@ -88,6 +91,8 @@ func main() {
 		io.Copy(io.Discard, os.Stdin) // returns when the process that measures has ended
 	case *useGob:
 		fmt.Println(receiveGob())
+	case what == "shares":
+		fmt.Println(receiveShares())
 	default:
 		fmt.Println(receive(what))
 	}
@@ -110,36 +115,48 @@ func report() {
 	compare("messages per millisecond, with Tell", casty, gob, "-window=200", "-batch=1", "messages")
 	compare("    with Ask", casty, gob, "-window=1", "-batch=1", "messages")
 	compare("1000 streams: the slowest, as a part of the mean", casty, other, "-streams=1000", "-window=256", "slowest")
+	compare("500 streams on the slow link: in all, MB per second\n    the least served, as a part of the mean",
+		casty, other, "-streams=500", "-size=1024", "shares")
 	compare("a small stream beside 4 large ones: longest gap, ms", casty, other, "-streams=5", "-size=65536", "gap")
 	compare("4000 idle streams: memory of each, KiB", casty, other, "-streams=4000", "memory")
 	compare("a full stream of 1 MB elements: memory, MB", casty, other, "-size=1000000", "full")
 }
 
-// compare runs two programs in turn. It prints the median result of the first, and the median ratio.
+// compare runs two programs in turn. For each result of the first, it prints a line of the title, the median, and the
+// median ratio to the second.
 func compare(title string, ours, theirs []string, args ...string) {
-	var results, ratios []float64
+	lines := strings.Split(title, "\n")
+	results, ratios := make([][]float64, len(lines)), make([][]float64, len(lines))
 	for range 5 {
-		result := run(ours, args)
-		results = append(results, result)
+		our := run(ours, args)
+		for i := range lines {
+			results[i] = append(results[i], our[i])
+		}
 		if theirs != nil {
-			ratios = append(ratios, result/run(theirs, args))
+			for i, their := range run(theirs, args) {
+				ratios[i] = append(ratios[i], our[i]/their)
+			}
 		}
 	}
-	fmt.Printf("%-54s %7.4g", title, median(results))
-	if theirs != nil {
-		fmt.Printf("   %.2f", median(ratios))
+	for i, line := range lines {
+		fmt.Printf("%-54s %7.4g", line, median(results[i]))
+		if theirs != nil {
+			fmt.Printf("   %.2f", median(ratios[i]))
+		}
+		fmt.Println()
 	}
-	fmt.Println()
 }
 
 func median(all []float64) float64 { slices.Sort(all); return all[len(all)/2] }
 
-// run returns the number that a program prints.
-func run(program, args []string) (result float64) {
+// run returns the numbers that a program prints.
+func run(program, args []string) (results []float64) {
 	cmd := exec.Command(program[0], slices.Concat(program[1:], args)...)
 	cmd.Stderr = os.Stderr
-	must(fmt.Sscan(string(must(cmd.Output())), &result))
-	return result
+	for number := range strings.FieldsSeq(string(must(cmd.Output()))) {
+		results = append(results, must(strconv.ParseFloat(number, 64)))
+	}
+	return results
 }
 
 // ---- What is sent
@@ -166,10 +183,9 @@ var receiver = casty.NewServiceKey[message]("receiver")
 
 // ---- The process that measures
 
-func receive(what string) float64 {
-	node := must(casty.StartNode(casty.Config{}))
-	var messages atomic.Int64
-	ready := make(chan []producerRef, 1)
+// startReceiver starts a node that counts its messages, and passes on the streams that it is offered.
+func startReceiver() (node *casty.System, messages *atomic.Int64, ready chan []producerRef) {
+	node, messages, ready = must(casty.StartNode(casty.Config{})), new(atomic.Int64), make(chan []producerRef, 1)
 	must(casty.Spawn(node, "receiver", casty.Discoverable(receiver, func(self *casty.Actor[message]) {
 		for m := range self.Messages() {
 			messages.Add(1)
@@ -181,6 +197,11 @@ func receive(what string) float64 {
 			}
 		}
 	})))
+	return node, messages, ready
+}
+
+func receive(what string) float64 {
+	node, messages, ready := startReceiver()
 	before := memory()
 	if what == "memory" || what == "full" { // both ends of the streams are in this process, so that both are counted
 		go send(what, node.Address())
@@ -188,13 +209,16 @@ func receive(what string) float64 {
 		defer startSender(node.Address())()
 	}
 	if what == "messages" {
-		return rate(&messages)
+		return rate(messages)
 	}
 	if what == "full" {
 		fill(node, (<-ready)[0])
 		return (memory() - before) / 1e6
 	}
 	received := subscribe(node, <-ready)
+	for i := range received {
+		wait(&received[i])
+	}
 	switch what {
 	case "memory":
 		time.Sleep(1500 * time.Millisecond) // until each stream has had a heartbeat
@@ -207,7 +231,20 @@ func receive(what string) float64 {
 	return rate(&received[0])
 }
 
-// subscribe receives streams, and counts their elements. It returns when each has begun.
+// receiveShares returns how many MB per second the streams carry in all, and the least served's part of the mean.
+func receiveShares() (total, least float64) {
+	node, _, ready := startReceiver()
+	defer startSender(node.Address())()
+	received := subscribe(node, <-ready)
+	time.Sleep(*period / 5) // until the link is full
+	reset(received)
+	time.Sleep(*period)
+	smallest, mean := smallestAndMean(received)
+	bytes := mean * float64(len(received)**size)
+	return bytes / 1e6 / period.Seconds(), smallest / mean
+}
+
+// subscribe receives streams, and counts their elements.
 func subscribe(node *casty.System, producers []producerRef) []atomic.Int64 {
 	var options []casty.StreamOption
 	if *window > 0 {
@@ -223,9 +260,6 @@ func subscribe(node *casty.System, producers []producerRef) []atomic.Int64 {
 				received[i].Add(1)
 			}
 		}()
-	}
-	for i := range received {
-		wait(&received[i])
 	}
 	return received
 }
@@ -251,19 +285,28 @@ func longestGap(counter *atomic.Int64) (longest time.Duration) {
 
 // slowest returns the smallest counter, as a part of the mean, when they have grown by three million in all.
 func slowest(counters []atomic.Int64) float64 {
+	reset(counters)
+	for {
+		time.Sleep(time.Millisecond)
+		if smallest, mean := smallestAndMean(counters); mean*float64(len(counters)) >= 3e6 {
+			return smallest / mean
+		}
+	}
+}
+
+func reset(counters []atomic.Int64) {
 	for i := range counters {
 		counters[i].Store(0)
 	}
-	least, mean := int64(0), 0.0
-	for mean*float64(len(counters)) < 3e6 {
-		time.Sleep(time.Millisecond)
-		least, mean = counters[0].Load(), 0
-		for i := range counters {
-			n := counters[i].Load()
-			least, mean = min(least, n), mean+float64(n)/float64(len(counters))
-		}
+}
+
+func smallestAndMean(counters []atomic.Int64) (smallest, mean float64) {
+	smallest = float64(counters[0].Load())
+	for i := range counters {
+		n := float64(counters[i].Load())
+		smallest, mean = min(smallest, n), mean+n/float64(len(counters))
 	}
-	return float64(least) / mean
+	return smallest, mean
 }
 
 // rate returns how much a counter grows in a millisecond.
@@ -311,10 +354,10 @@ func send(what, address string) {
 		return
 	}
 	config := casty.Config{Seeds: []string{address}}
-	if what == "gap" {
+	if what == "gap" || what == "shares" {
 		config.Dial = func(_ context.Context, address string) (net.Conn, error) {
 			conn, err := net.Dial("tcp", address)
-			return slowConn{conn}, err
+			return &slowConn{Conn: conn}, err
 		}
 	}
 	client := must(casty.Connect(context.Background(), config))
@@ -372,10 +415,15 @@ func findReceiver(client *casty.System) casty.ActorRef[message] {
 }
 
 // A slowConn takes 10 MB per second.
-type slowConn struct{ net.Conn }
+type slowConn struct {
+	net.Conn
+	overslept time.Duration // is taken off the next pause, or small writes would be slower than large ones
+}
 
-func (c slowConn) Write(p []byte) (int, error) {
-	time.Sleep(time.Duration(len(p)) * time.Second / 10e6)
+func (c *slowConn) Write(p []byte) (int, error) {
+	due := time.Now().Add(time.Duration(len(p))*time.Second/10e6 - c.overslept)
+	time.Sleep(time.Until(due))
+	c.overslept = time.Since(due)
 	return c.Conn.Write(p)
 }
 
