@@ -112,13 +112,12 @@ func TestStreamsGetEqualShares(t *testing.T) {
 	}
 }
 
-// Each cut loses what is on its way. A round of turns takes about as long as a connection lasts, so the same streams
-// would lose their turns every time, if they did not go first afterwards.
+// Each cut loses about a round of turns. Some streams would lose theirs every time, if they did not go first afterwards.
 func TestStreamsGetEqualSharesDespiteCuts(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
-		node, client := slowPair(t, w, 512*kib)
-		l := &load{t: t, from: node, to: client}
-		l.add(63, kib)
+		w.Set(simnet.Conditions{Latency: time.Millisecond, Rate: 512 * kib, Segment: 64 * kib, Buffer: 384 * kib})
+		l := &load{t: t, from: w.Node(t, "node"), to: w.Client(t, "client", "node:1")}
+		l.add(20, kib)
 		for cut := range 10 {
 			time.Sleep(4 * time.Second)
 			w.Drop(simnet.Route{})
