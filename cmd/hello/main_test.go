@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"os/exec"
@@ -14,6 +15,9 @@ import (
 
 func build(t *testing.T) (binary string) {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("builds the program")
+	}
 	binary = filepath.Join(t.TempDir(), "hello.exe") // Windows needs the extension
 	if out, err := exec.Command("go", "build", "-o", binary, ".").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -21,7 +25,7 @@ func build(t *testing.T) (binary string) {
 	return binary
 }
 
-// Either process can be started first. Both print what the README shows, and exit.
+// Either process can be started first. Both print the five greetings, and exit.
 func TestHello(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -37,8 +41,8 @@ func TestHello(t *testing.T) {
 			first := start(ctx, t, binary, order[0], "-address", address)
 			line, _ := first.out.ReadString('\n') // "waiting": it has started
 			second := start(ctx, t, binary, "-address", address, order[1])
-			first.prints(t, line, shown(t, order[0], address))
-			second.prints(t, "", shown(t, order[1], address))
+			first.prints(t, line, output(order[0], address))
+			second.prints(t, "", output(order[1], address))
 		})
 	}
 }
@@ -71,15 +75,16 @@ func (p process) prints(t *testing.T, before, want string) {
 	}
 }
 
-// shown returns what the README says that a role prints.
-func shown(t *testing.T, role, address string) string {
-	t.Helper()
-	_, after, _ := strings.Cut(readme(t), "\n$ go run ./cmd/hello "+role+"\n")
-	lines, _, _ := strings.Cut(after, "```")
-	if lines == "" {
-		t.Fatalf("the README does not show what %s prints", role)
+// output returns what a role should print.
+func output(role, address string) string {
+	text, verb := "waiting at "+address+" for a consumer\n", "put"
+	if role == "consume" {
+		text, verb = "waiting for the producer at "+address+"\n", "got"
 	}
-	return strings.ReplaceAll(lines, "127.0.0.1:25530", address)
+	for n := range 5 {
+		text += fmt.Sprintln(verb, "hello", n)
+	}
+	return text
 }
 
 func TestUsage(t *testing.T) {

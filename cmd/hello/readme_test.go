@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -18,40 +19,115 @@ import (
 	"casty/cmd/simtest"
 )
 
-func readme(t *testing.T) string {
+func readme(t *testing.T) string { return read(t, "README.md") }
+
+// read returns a file of the repository.
+func read(t *testing.T, path string) string {
 	t.Helper()
-	text, err := os.ReadFile("../../README.md")
+	text, err := os.ReadFile("../../" + path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return string(text)
 }
 
-// The Go code in the README is part of this program.
+// Each excerpt in the README comes from the last file that the text links to before it. Other tests run those files.
 func TestREADMECode(t *testing.T) {
-	program, err := os.ReadFile("main.go")
-	if err != nil {
-		t.Fatal(err)
+	excerpts := regexp.MustCompile("(?s)\\]\\(([\\w/]+\\.go)\\)[^\\]]*?```go\n(.*?)```").FindAllStringSubmatch(readme(t), -1)
+	if len(excerpts) == 0 || len(excerpts) != strings.Count(readme(t), "```go") {
+		t.Fatalf("only %d excerpts have a link", len(excerpts))
 	}
-	_, code, _ := strings.Cut(readme(t), "```go\n")
-	code, _, _ = strings.Cut(code, "```")
-	if code == "" || !strings.Contains(string(program), code) {
-		t.Errorf("this is not in main.go:\n%s", code)
+	for _, match := range excerpts {
+		file, code := match[1], match[2]
+		if !excerptPattern(code).MatchString(read(t, file)) {
+			t.Errorf("this is not in %s:\n%s", file, code)
+		}
 	}
 }
 
-// The pipeline prints the lines that the README shows. Only ports, and what differs between sensors,
-// can be others.
+// excerptPattern matches the source of an excerpt. That may also have blank lines, comments and checks of err. Where
+// the excerpt has a line that begins with "// ...", it may have anything.
+func excerptPattern(code string) *regexp.Regexp {
+	const leftOut = `(\s|//.*\n|if err != nil \{\s+return (nil, )*err\s+\})*`
+	var pattern strings.Builder
+	for line := range strings.Lines(code) {
+		if strings.HasPrefix(line, "// ...") {
+			pattern.WriteString(`(?s:.*)`)
+		} else {
+			pattern.WriteString(leftOut + regexp.QuoteMeta(strings.TrimLeft(line, "\t")))
+		}
+	}
+	return regexp.MustCompile(pattern.String())
+}
+
+// Every link to a file of the repository leads somewhere.
+func TestREADMELinks(t *testing.T) {
+	prose := regexp.MustCompile("(?s)```.*?```").ReplaceAllString(readme(t), "")
+	for _, link := range regexp.MustCompile(`\]\(([^:)]+)\)`).FindAllStringSubmatch(prose, -1) {
+		if _, err := os.Stat("../../" + link[1]); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// firstReading returns the five files of the package down to their marks, and the rest of them.
+func firstReading(t *testing.T) (above, below string) {
+	for _, file := range []string{"casty.go", "stream.go", "remote.go", "receptionist.go", "client.go"} {
+		before, after, found := strings.Cut(read(t, file), "\n// ====")
+		if !found {
+			t.Fatalf("%s has no mark", file)
+		}
+		above, below = above+before, below+after
+	}
+	return above, below
+}
+
+// The dozen functions that an element passes exist, and belong to the first reading.
+func TestREADMEPathOfAnElement(t *testing.T) {
+	_, path, _ := strings.Cut(readme(t), "To follow one element")
+	path, _, _ = strings.Cut(path, "\n\n")
+	methods := regexp.MustCompile("`(\\w+)\\.(\\w+)`").FindAllStringSubmatch(path, -1)
+	simtest.WantEqual(t, len(methods), 12, "functions")
+	source, _ := firstReading(t)
+	for _, m := range methods {
+		declaration := regexp.MustCompile(`\nfunc \(\w+ \*?` + m[1] + `(\[\w\])?\) ` + m[2] + `\(`)
+		if !declaration.MatchString(source) {
+			t.Errorf("the first reading has no %s", m[0])
+		}
+	}
+}
+
+// The table of what to read gives the number of lines to within a tenth.
+func TestREADMESizes(t *testing.T) {
+	steps := read(t, "cmd/steps/main.go")
+	for n := 1; n <= 5; n++ {
+		steps += read(t, fmt.Sprintf("cmd/steps/step%d.go", n))
+	}
+	above, below := firstReading(t)
+	texts := []string{steps, above, below, read(t, "casty_test.go")}
+	sizes := regexp.MustCompile(`\| ([\d,]+) \|`).FindAllStringSubmatch(readme(t), -1)
+	simtest.WantEqual(t, len(sizes), len(texts), "rows")
+	for row, text := range texts {
+		shown, lines := must(strconv.Atoi(strings.ReplaceAll(sizes[row][1], ",", ""))), strings.Count(text, "\n")
+		if lines < shown*9/10 || lines > shown*11/10 {
+			t.Errorf("row %d says %d lines, but there are %d", row+1, shown, lines)
+		}
+	}
+}
+
+// The pipeline prints the lines that the README shows.
 func TestREADMEPipeline(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs the pipeline")
+	}
 	_, shown, _ := strings.Cut(readme(t), "\n$ go run ./cmd/pipeline\n")
 	shown, _, _ = strings.Cut(shown, "```")
 	output, err := exec.Command("go", "run", "../pipeline").CombinedOutput()
 	if err != nil || shown == "" {
 		t.Fatalf("%v: %s", err, output)
 	}
-	changing := regexp.MustCompile(`127\.0\.0\.1:\d+`)
-	printed := strings.Split(changing.ReplaceAllString(string(output), "HOST"), "\n")
-	for line := range strings.Lines(changing.ReplaceAllString(shown, "HOST")) {
+	printed := strings.Split(string(output), "\n")
+	for line := range strings.Lines(shown) {
 		if line = strings.TrimSpace(line); line != "..." && !slices.Contains(printed, line) {
 			t.Errorf("the pipeline does not print %q", line)
 		}
