@@ -46,7 +46,7 @@ type producer struct {
 	endSent   bool // StreamCompleted has been sent
 
 	consumer name // the one that it serves, or nobody
-	silent   bool // the consumer has said nothing for four heartbeats, or has stopped
+	silent   bool // the consumer has said nothing for too long, or has stopped
 	waiting  name // has subscribed while the place was taken, or nobody
 
 	stopped outcome
@@ -133,7 +133,7 @@ func (p *producer) acknowledge(received position) {
 }
 
 // A new consumer subscribes from position 0. It gets the place if that is free, or if the present consumer has
-// been silent for four heartbeats. Otherwise it waits. A consumer that is further in the stream has lost the
+// been silent for too long. Otherwise it waits. A consumer that is further in the stream has lost the
 // place, and is refused. So is one that cancels while it waits.
 func (p *producer) admit(c name, m message) bool {
 	isNew := m.kind() == Subscribe && m.seq() == 0

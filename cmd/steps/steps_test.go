@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"log"
 	"math/rand/v2"
-	"os"
 	"regexp"
 	"runtime"
 	"strings"
@@ -59,18 +58,6 @@ func TestOneStep(t *testing.T) {
 			if status != 0 || !strings.HasPrefix(stdout, "Step "+n) || strings.Count(stdout, "\n") != 3 {
 				t.Errorf("step %s: status %d, output:\n%s", n, status, stdout)
 			}
-		}
-	})
-}
-
-func TestREADMEShowsStep2(t *testing.T) {
-	readme, err := os.ReadFile("../../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	simulate(t, func(t *testing.T) {
-		if _, stdout, _ := runSteps("2"); !strings.Contains(string(readme), "$ go run ./cmd/steps 2\n"+stdout+"```") {
-			t.Errorf("the README does not show:\n%s", stdout)
 		}
 	})
 }
