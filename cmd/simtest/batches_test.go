@@ -132,3 +132,21 @@ func BenchmarkAcknowledge(b *testing.B) {
 		})
 	}
 }
+
+// A batch is too large, so the producer halves it. The consumer is not told, though its name is like that of an Ask.
+func TestConsumerMayBeNamedLikeAnAsk(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, producer := simtest.NewSink[[]byte](t, left, 200)
+		simtest.Put(t, sink, make([][]byte, 100)...)
+		for range 100 {
+			simtest.Put(t, sink, make([]byte, 100<<10))
+		}
+		go sink.Complete(t.Context())
+		got := 0
+		for _, err := range simtest.NewSource(t, right, "ask-prices", producer).All(t.Context()) {
+			simtest.NoError(t, err)
+			got++
+		}
+		simtest.WantEqual(t, got, 200)
+	})
+}

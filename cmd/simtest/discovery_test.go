@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"casty"
+	"casty/cmd/simnet"
 	"casty/cmd/simtest"
 )
 
@@ -85,5 +86,18 @@ func TestSeedComesBack(t *testing.T) {
 		simtest.WantEqual(t, casty.Members(node), []string{"node:1"})
 		w.Node(t, "seed")
 		simtest.NoError(t, casty.WaitForMembers(simtest.Within(t, 5*time.Second), node, 2))
+	})
+}
+
+// The cluster starts a minute after the client. That is no reason to wait another minute for a node that is silent.
+func TestConnectDoesNotWaitTwice(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.Block(simnet.Route{To: "off"}, simnet.ErrNoAnswer)
+		w.Block(simnet.Route{From: "client", To: "b"}, simnet.ErrNoAnswer)
+		time.AfterFunc(60500*time.Millisecond, func() {
+			w.Node(t, "a")
+			w.Node(t, "b", "a:1")
+		})
+		simtest.Takes(t, time.Minute, 66*time.Second, func() { w.Client(t, "client", "a:1", "off:1") })
 	})
 }

@@ -140,9 +140,7 @@ func (c throttledConn) Read(p []byte) (int, error) {
 }
 
 func TestStreamsGetEqualSharesOverTCP(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs in real time")
-	}
+	simtest.SkipIfShort(t)
 	node := must(casty.StartNode(casty.Config{}))
 	t.Cleanup(func() { node.Close() })
 	dial := func(ctx context.Context, address string) (net.Conn, error) {

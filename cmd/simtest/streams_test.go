@@ -6,9 +6,11 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -261,5 +263,21 @@ func TestProducerIsReplacedUnderTheSameRef(t *testing.T) {
 		sink, _ = simtest.NewSink[int](t, w.Node(t, "left"), 16)
 		simtest.Put(t, sink, 0, 1, 2, 3, 4)
 		simtest.Takes(t, 0, 10*time.Second, func() { r.Ends(casty.ErrCannotResume) })
+	})
+}
+
+// errors.Unwrap leads to the cause of ctx, and errors.Is and errors.As also find why the producer is unreachable.
+func TestUnwrapReachesTheCause(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.Block(simnet.Route{}, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED})
+		producer := simtest.ParseRef[casty.StreamProducerMsg[int]](t, "casty://casty@nowhere:1/producer")
+		source := simtest.NewSource(t, w.Node(t, "a"), "consumer", producer)
+		_, err := firstResult(simtest.Within(t, 2*time.Second), source)
+		simtest.WantError(t, err, casty.ErrUnreachable)
+		simtest.WantEqual(t, errors.As(err, new(*net.OpError)), true, "errors.As finds the error of the dial")
+		for errors.Unwrap(err) != nil {
+			err = errors.Unwrap(err)
+		}
+		simtest.WantEqual(t, err, context.DeadlineExceeded)
 	})
 }
