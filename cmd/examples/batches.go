@@ -4,8 +4,8 @@
 // A batch is acknowledged only after its write, so no row is lost when the importer fails, is interrupted or is killed:
 // the next importer goes on with the same stream. When exportRows returns nil, every row is in the store.
 //
-// It does not guarantee that a row is written only once. Up to a window of rows comes again after a kill, so write in a
-// way that can be repeated. And the stream does not outlive the exporter: if that ends early, the importer gets an
+// It does not guarantee that a row is written only once. Up to a window of rows is redelivered after a kill, so write
+// in a way that can be repeated. And the stream does not outlive the exporter: if that ends early, the importer gets an
 // error, and a new exporter starts a new stream.
 
 package main

@@ -1,10 +1,10 @@
-// Collect: one service consumes every producer of a key, while producers come, complete, freeze, crash and return. Use
+// Collect: one service consumes every producer of a key, while producers start, complete, freeze, crash and return. Use
 // it to gather logs, metrics or events from many processes.
 //
 // The collector handles the events of each producer in order, and at least once. It may be restarted at any time, and
 // a producer may be silent for any length of time. When publish returns nil, all its events have been handled.
 //
-// It does not guarantee that an event is handled only once. Up to a window of a producer's events come again if the
+// It does not guarantee that an event is handled only once. Up to a window of a producer's events are redelivered if the
 // collector is killed, or if a loop ends while its producer cannot be reached. And nothing is stored: a producer that
 // is killed or cancelled may lose any event that has not been handled yet.
 
@@ -23,7 +23,7 @@ import (
 	"casty"
 )
 
-// An Event says where it comes from, so that a handler can recognize one that comes again.
+// An Event says where it comes from, so that a handler can recognize one that is redelivered.
 type Event struct {
 	Source string
 	Number int
@@ -44,7 +44,7 @@ func publish(ctx context.Context, cfg casty.Config, events <-chan Event) error {
 	}
 	defer node.Close()
 
-	// The producer needs no buffer, because the caller can give events one.
+	// The producer needs no buffer, because the events channel can have one.
 	producer, err := casty.Spawn(node, "events", casty.Discoverable(eventsKey, casty.StreamProducer[Event](0)))
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func collect(ctx context.Context, cfg casty.Config, handle func(Event) error) er
 	var loops sync.WaitGroup
 	defer loops.Wait() // before Close, so that each loop can tell its producer how far it has got
 
-	// There is one rule: a producer that is listed and has no loop gets one. That covers a new producer as well as one
+	// At every tick, start a loop for each listed producer that lacks one. That covers a new producer as well as one
 	// whose loop has failed. Listings would not do here, because a loop can fail without any change to the listing.
 	//
 	// A loop is never cancelled because its producer has left the listing. The producer may only be frozen, or it may
@@ -150,7 +150,7 @@ func demoCollect(d *demo) {
 		})
 	}
 	report := func(step string) { d.say("%-46s %10v %10v %10v", step, a, b, c) }
-	d.say("%-46s %10s %10s %10s", "events handled/made", "a", "b", "c")
+	d.say("%-46s %10s %10s %10s", "events handled/produced", "a", "b", "c")
 
 	collector := d.start("collector", runCollector)
 	a.start()
@@ -158,7 +158,7 @@ func demoCollect(d *demo) {
 	a.emit()
 	b.emit()
 	d.await(func() bool { return a.isCollected() && b.isCollected() })
-	report("a and b come")
+	report("a and b start")
 
 	a.emit()
 	a.complete()
@@ -170,7 +170,7 @@ func demoCollect(d *demo) {
 		c.emit()
 		d.await(c.isCollected)
 		d.sleep(6 * heartbeat) // long enough for b to leave the listing
-		report("b freezes, and c comes")
+		report("b freezes, and c starts")
 	})
 	d.await(b.isCollected)
 	report("b wakes up")
@@ -199,6 +199,7 @@ func demoCollect(d *demo) {
 	for _, p := range []*publisher{a, b, c} {
 		d.say("%s: %d lost, %d repeated", p.name, p.made-p.handled.distinct(), len(p.handled.repeated()))
 	}
+	d.say("Nothing is stored, so a killed producer loses the events that it still holds.")
 }
 
 // A publisher runs publish, and keeps count of its events.

@@ -11,6 +11,10 @@
 //	defer stop()
 //	err := collect(ctx, casty.Config{Address: "127.0.0.1:7001"}, handle)
 //
+// A producer names that address as its seed. It shuts down by closing events, because cancelling its ctx can lose some:
+//
+//	err := publish(context.Background(), casty.Config{Seeds: []string{"127.0.0.1:7001"}}, events)
+//
 // If the processes are separate programs, move the types and the key into a package that all of them import.
 //
 // The rest of the file is a demonstration, which runs those functions over TCP, breaks them, and prints what happened.
@@ -71,4 +75,5 @@ func usage(w io.Writer) {
 	for _, e := range examples {
 		fmt.Fprintf(w, "  %-8s %s\n", e.name, e.summary)
 	}
+	fmt.Fprint(w, "\nThe upper part of each NAME.go is there to be copied; go doc ./cmd/examples says how.\n")
 }

@@ -15,10 +15,10 @@ import (
 // in simulated time, and are exact about that.
 var outputs = map[string]string{
 	"collect": `
-events handled/made +a +b +c
-a and b come +100/100 +100/100 +0/0
+events handled/produced +a +b +c
+a and b start +100/100 +100/100 +0/0
 a completes +200/200 +100/100 +0/0
-b freezes, and c comes +200/200 +100/200 +100/100
+b freezes, and c starts +200/200 +100/200 +100/100
 b wakes up +200/200 +200/200 +100/100
 the collector is interrupted +200/200 +200/300 +100/200
 it is started again +200/200 +300/300 +200/200
@@ -27,9 +27,10 @@ both are started again, and b and c complete +200/200 +400/400 +300/400
 a: 0 lost, \d+ repeated
 b: 0 lost, \d+ repeated
 c: 100 lost, \d+ repeated
+Nothing is stored, so a killed producer loses the events that it still holds.
 `,
 	"request": `
-a client comes: it asks from offset \d+, and the copy grows to 100000 bytes
+a client starts: it asks from offset \d+, and the copy grows to 100000 bytes
 its server is interrupted and started again: it asks from offset [12]\d{5}, and the copy grows to 200000 bytes
 its server is killed and started again: it asks from offset [23]\d{5}, and the copy grows to 300000 bytes
 the client waits on a quiet stream; files open on the server: \d
@@ -43,7 +44,7 @@ a client asks for another file, and gives up: .*: file does not exist
 the queue starts with 10 jobs
 a worker is interrupted during job \d, and finishes it: true
 a worker is killed before it can acknowledge job \d
-two workers come: 10 jobs are done, and these twice: \[\d( \d)*\]
+two workers start: 10 jobs are done, and these IDs twice: \[\d( \d)*\]
 the queue is killed, and the workers wait
 the queue starts with 10 jobs
 the queue completes: 20 of 20 jobs are done

@@ -239,7 +239,7 @@ func demoRequest(d *demo) {
 
 	server := d.start("server", runServer)
 	client := d.start("client", runClient, "server")
-	grow("a client comes")
+	grow("a client starts")
 
 	server.interrupt()
 	server = d.start("server", runServer)

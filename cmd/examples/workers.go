@@ -4,8 +4,8 @@
 // A job stays in its stream until a worker has finished it, so no job is lost when a worker is interrupted, fails or is
 // killed. A worker waits for its queue, also while that restarts. When serveJobs returns nil, every job has been done.
 //
-// It does not guarantee that a job is done only once. A job comes again if its worker is killed, or is cut off from the
-// queue. A stream without a worker holds up to two jobs back, so run at least as many workers as there are streams. And
+// It does not guarantee that a job is done only once. A job is redelivered if its worker is killed, or is cut off from
+// the queue. A stream without a worker holds up to two jobs back, so run at least as many workers as there are streams. And
 // nothing is stored: after a restart of the queue, the program must find out which jobs remain to be done. If a worker
 // is still busy with one of those, that job is done twice, too.
 
@@ -208,7 +208,7 @@ func demoWorkers(d *demo) {
 
 	first, second := d.start("first", runWorker, "queue"), d.start("second", runWorker, "queue")
 	d.await(func() bool { return done.distinct() == total/2 && len(done.repeated()) > 0 })
-	d.say("two workers come: %d jobs are done, and these twice: %v", done.distinct(), done.repeated())
+	d.say("two workers start: %d jobs are done, and these IDs twice: %v", done.distinct(), done.repeated())
 
 	queue.kill()
 	d.say("the queue is killed, and the workers wait")

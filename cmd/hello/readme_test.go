@@ -84,7 +84,7 @@ func firstReading(t *testing.T) (above, below string) {
 
 // The dozen functions that an element passes exist, and belong to the first reading.
 func TestREADMEPathOfAnElement(t *testing.T) {
-	_, path, _ := strings.Cut(readme(t), "To follow one element")
+	_, path, _ := strings.Cut(readme(t), "You can follow one element")
 	path, _, _ = strings.Cut(path, "\n\n")
 	methods := regexp.MustCompile("`(\\w+)\\.(\\w+)`").FindAllStringSubmatch(path, -1)
 	simtest.WantEqual(t, len(methods), 12, "functions")

@@ -26,7 +26,7 @@ func produce(ctx context.Context, node *casty.System, name string, buffer int, r
 			return err
 		}
 	}
-	return sink.Complete(ctx) // waits until the client has every reading
+	return sink.Complete(ctx) // waits until the client has acknowledged every reading
 }
 
 type nodeConfig struct {

@@ -32,7 +32,7 @@ func (p *program) measure(ctx context.Context, sensor Sensor) iter.Seq[SensorRea
 func (p *program) watchPut(sensor Sensor, put func() bool) bool {
 	reported := make(chan struct{})
 	timer := time.AfterFunc(p.longPut, func() {
-		p.out.say("node", "%v: Put is waiting, because no client has asked for more", sensor)
+		p.out.say("node", "%v: Put is waiting for a client to ask for more (back pressure)", sensor)
 		p.waiting.Add(1)
 		close(reported)
 	})
