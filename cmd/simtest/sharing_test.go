@@ -194,6 +194,39 @@ func TestStoppedStreamLeavesTheLine(t *testing.T) {
 	})
 }
 
+// A stream has sent one large element, some time ago. That does not delay its next one.
+func TestQuietStreamStartsAfresh(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		node, client := slowPair(t, w, mib)
+		sink, producer := simtest.NewSink[string](t, node, 1)
+		reader := simtest.NewReader(t, client, producer)
+		reader.Gets(simtest.Put(t, sink, strings.Repeat("x", 900*kib))...)
+		l := &load{t: t, from: node, to: client}
+		l.add(10, kib)
+		time.Sleep(2 * time.Second)
+		simtest.Takes(t, 0, time.Second, func() { reader.Gets(simtest.Put(t, sink, "x")...) })
+	})
+}
+
+// Close sends the element of a quiet stream that is waiting for its turn, but not the backlogs of the busy ones.
+func TestCloseSendsWhatWaitsInLine(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		node, client := slowPair(t, w, mib)
+		for n := range 100 {
+			producer := simtest.Spawn(t, node, fmt.Sprint(n), casty.StreamProducer[[]byte](200))
+			simtest.Put(t, must(casty.GetSink(t.Context(), node, producer)), slices.Repeat([][]byte{make([]byte, 16*kib)}, 200)...)
+			simtest.NewSource(t, client, fmt.Sprint(n), producer, casty.Window(100))
+		}
+		sink, reader := simtest.NewStream(t, node, client, 1)
+		time.Sleep(2 * time.Second)
+		simtest.Put(t, sink, 0)
+		time.Sleep(100 * time.Millisecond)
+		simtest.Takes(t, 0, time.Second, func() { w.Close(t, node) })
+		reader.Gets(0)
+		reader.Ends(casty.ErrStopped)
+	})
+}
+
 // A worker uploads elements that take six seconds each, and its reports wait behind them.
 func TestConsumerWithQueuedReportsKeepsItsPlace(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
