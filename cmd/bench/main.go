@@ -4,22 +4,26 @@
 //
 // Each figure comes from two new processes, which talk over TCP on this machine. For the ratios,
 // they take turns with two that use only encoding/gob, with the same window. So other programs
-// slow down both. An element has two strings, a float and an integer, and the slow link, which the
-// small stream also takes, carries 10 MB per second. On a virtual machine without other work:
+// slow down both. An element has two strings, a float and an integer, and the slow link carries
+// 10 MB per second. The small stream beside large ones also takes that link. On a virtual machine without other work:
 //
 //	go1.26.8, linux/amd64, 2 processors, medians of 5
 //
 //	                                                         casty   ratio to gob
-//	elements per millisecond                                  3096   0.67
-//	    with a window of 256                                  1332   0.55
-//	    with a window of 4096                                 3271   0.72
-//	    of 64 KiB, with a window of 64                       7.747   0.79
-//	messages per millisecond, with Tell                        359   0.29
-//	    with Ask                                             9.211   0.37
-//	1000 streams: the slowest, as a part of the mean        0.8509
-//	a small stream beside 4 large ones: longest gap, ms       43.1
-//	4000 idle streams: memory of each, KiB                   50.71
+//	elements per millisecond                                  3170   0.62
+//	    with a window of 256                                  1313   0.50
+//	    with a window of 4096                                 3096   0.62
+//	    of 64 KiB, with a window of 64                       8.261   0.72
+//	messages per millisecond, with Tell                      358.3   0.29
+//	    with Ask                                             9.316   0.36
+//	1000 streams: the slowest, as a part of the mean        0.9204
+//	500 streams on the slow link: in all, MB per second      9.149
+//	    the least served, as a part of the mean              0.694
+//	a small stream beside 4 large ones: longest gap, ms      28.82
+//	4000 idle streams: memory of each, KiB                   58.25
 //	a full stream of 1 MB elements: memory, MB               265.5
+//
+// The 500 streams have elements of 1 KiB. They are measured for five seconds, in which each gets two or three turns.
 //
 // Memory is heap and stacks of both ends, right after a garbage collection. More than half of an idle stream is the
 // sink's buffer of 256 elements and the two mailboxes.
