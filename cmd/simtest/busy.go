@@ -45,12 +45,16 @@ func (r *run) runBusyStream(ctx context.Context, name string, from, to *casty.Sy
 	}
 
 	elements := busyBytes / r.BusyElement
-	go func() { // if this fails, so does the loop below
+	var putting sync.WaitGroup
+	defer putting.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	putting.Go(func() { // if this fails, so does the loop below
 		for range elements {
 			sink.Put(ctx, make([]byte, r.BusyElement))
 		}
 		sink.Complete(ctx)
-	}()
+	})
 	got := 0
 	for _, err := range source.All(ctx) {
 		if err != nil {

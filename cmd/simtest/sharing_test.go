@@ -150,13 +150,13 @@ func TestStreamsGetEqualSharesOverTCP(t *testing.T) {
 	client := must(casty.Connect(t.Context(), casty.Config{Seeds: []string{node.Address()}, Dial: dial}))
 	t.Cleanup(func() { client.Close() })
 	l := &load{t: t, from: node, to: client}
-	l.add(20, 4*kib)
-	l.add(20, 64*kib)
+	l.add(10, 4*kib)
+	l.add(4, 512*kib)
 	hasNotBegun := func(received *atomic.Int64) bool { return received.Load() == 0 }
 	for slices.ContainsFunc(l.received, hasNotBegun) && !t.Failed() {
 		time.Sleep(10 * time.Millisecond)
 	}
-	for l.restart(); l.total() < 16*mib && !t.Failed(); {
+	for l.restart(); l.total() < 28*mib && !t.Failed(); {
 		time.Sleep(10 * time.Millisecond)
 	}
 	l.wantFairShares()
