@@ -5,7 +5,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -115,16 +114,16 @@ func (r *trial) stream(left, right *system) (problem string) {
 	case r.loss.heartbeats == longBreak: // no protocol can promise more; the exercise's answer says why
 		return ""
 	}
-	var running []string
-	if !isClosedInTime(ctx, producerStopped) {
-		running = append(running, "the producer")
-	}
-	if !isClosedInTime(ctx, consumerStopped) {
-		running = append(running, "the consumer")
-	}
-	if len(running) > 0 {
-		who := strings.Join(running, " and ")
-		return fmt.Sprintf("every letter arrives, but %s will not stop within %d heartbeats", who, stopWithin)
+	const willNotStop = "every letter arrives, but %s will not stop within %d heartbeats"
+	producerRuns, consumerRuns := !isClosedInTime(ctx, producerStopped), !isClosedInTime(ctx, consumerStopped)
+	switch {
+	case producerRuns && consumerRuns:
+		return fmt.Sprintf(willNotStop, "the producer and the consumer", stopWithin)
+	case producerRuns:
+		return fmt.Sprintf(willNotStop, "the producer", stopWithin)
+	case consumerRuns:
+		return fmt.Sprintf(willNotStop, "the consumer", stopWithin) +
+			".\nThe producer has stopped, so no answer will ever come. But the consumer has everything, and may not need one"
 	}
 	return ""
 }
@@ -213,13 +212,6 @@ func (r *trial) carry(from string, msg any) bool {
 	}
 	r.record(from + " sends " + m.text)
 	return true
-}
-
-func describe(msg any) string {
-	if m, ok := msg.(StreamElement); ok {
-		return fmt.Sprintf("StreamElement{Seq:%d Elements:%c}", m.Seq, m.Elements)
-	}
-	return strings.TrimPrefix(fmt.Sprintf("%T%+v", msg, msg), "main.")
 }
 
 // record adds an event to those that a failure shows. The caller holds mu.

@@ -24,7 +24,7 @@ func skipUnlessNamed(t *testing.T) {
 var varying = map[string]string{
 	"1": `Arrived: first abcdefgh[i-z]{0,17}, then .*`,
 	"2": `Arrived: [a-z]* \.\.\. stuck`,
-	"3": `Arrived: [a-z]* \.\.\. stuck`,
+	"3": `Arrived: [a-y]* \.\.\. stuck`,
 	"4": `Arrived: first "abcde[f-y]* \.\.\. stuck", second " \.\.\. stuck"`,
 	"5": `Arrived: ` + alphabet + `, though \d+ connections were cut\. The closed node stays listed\.`,
 }
@@ -35,8 +35,8 @@ func TestExercises(t *testing.T) {
 	skipUnlessNamed(t)
 	blocks := regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$")
 	sections := strings.Split(readFile(t, "README.md"), "\n## ")
-	if len(sections) != 8 {
-		t.Fatalf("README.md has %d sections, want an introduction, six exercises and one more", len(sections))
+	if len(sections) != 9 {
+		t.Fatalf("README.md has %d sections, want an introduction, six exercises and two more", len(sections))
 	}
 	for _, section := range sections[1:7] {
 		number, _, _ := strings.Cut(section, ".")

@@ -1,8 +1,9 @@
 // Steps builds a reactive stream over the network, one problem at a time. It uses only the standard library. "The
 // package" in its comments is casty, which does the same with more care.
 //
-//	go run ./cmd/steps      runs all five steps
-//	go run ./cmd/steps 3    runs one
+//	go run ./cmd/steps             runs all five steps
+//	go run ./cmd/steps 3           runs one
+//	go run ./cmd/steps -trace 3    also prints each message, and marks the lost ones
 //
 // Each step sends the alphabet to a slow consumer, and prints what has arrived. Read step1.go to step5.go in order.
 // At its end, main.go has two helpers for steps 3 to 5. Afterwards, try the six exercises in cmd/steps/README.md.
@@ -37,10 +38,17 @@ func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 // run runs the step that args names, or all steps, and returns the exit status.
 func run(args []string, stdout, stderr io.Writer) int {
 	first, last := 1, len(steps)
-	if len(args) > 0 {
-		n, err := strconv.Atoi(args[0])
-		if err != nil || n < first || n > last || len(args) > 1 {
+	rest := args
+	if len(args) > 0 && (args[0] == "-trace" || args[0] == "--trace") {
+		rest = args[1:]
+		trace.SetOutput(stdout)
+		defer trace.SetOutput(io.Discard)
+	}
+	if len(rest) > 0 {
+		n, err := strconv.Atoi(rest[0])
+		if err != nil || n < first || n > last || len(rest) > 1 {
 			fmt.Fprintf(stderr, "steps: got %q; want one number from 1 to %d, or none for all steps\n", args, last)
+			fmt.Fprintln(stderr, "usage: steps [-trace] [number]")
 			return 2
 		}
 		first, last = n, n

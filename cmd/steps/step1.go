@@ -54,9 +54,11 @@ func (s *system) spawn(name string, behavior func(self *actor)) ref {
 // sender waited instead, two actors could wait for each other forever. And a mailbox without a limit would fill memory.
 func (s *system) deliver(to ref, msg any) {
 	if receiver, ok := s.actors.Load(to.Name); ok {
+		traceArrival(to, msg) // prints it, if you run the step with -trace
 		select {
 		case receiver.(*actor).mailbox <- msg:
 		default:
+			traceOverflow(msg)
 		}
 	}
 }

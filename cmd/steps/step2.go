@@ -120,12 +120,15 @@ func lossy(share float64, randomSeed uint64, tell func(ref, any)) func(ref, any)
 		defer mu.Unlock()
 		if random.Float64() >= share {
 			tell(to, msg)
+		} else {
+			traceLoss(to, msg)
 		}
 	}
 }
 
 // streamByCount runs the stream between two systems, and returns what arrives.
 func streamByCount(loss float64) string {
+	trace.Printf("A run with a loss of %.0f%%:", 100*loss)
 	left, right := newSystem("left"), newSystem("right")
 	defer left.close()
 	defer right.close()

@@ -131,6 +131,7 @@ func losingFirstEnd(tell func(ref, any)) func(ref, any) {
 	return func(to ref, msg any) {
 		if _, isEnd := msg.(StreamCompleted); isEnd && !lost {
 			lost = true
+			traceLoss(to, msg)
 			return
 		}
 		tell(to, msg)

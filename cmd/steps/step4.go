@@ -128,6 +128,7 @@ func (n *node) read(conn net.Conn) {
 		n.deliver(e.To, e.Msg)
 	}
 	n.cuts.Add(1)
+	trace.Printf("   ✗ a connection to %s is cut", n.host)
 }
 
 func step4() (string, bool) {

@@ -63,7 +63,8 @@ func TestOneStep(t *testing.T) {
 }
 
 func TestBadArguments(t *testing.T) {
-	for _, args := range [][]string{{"0"}, {"6"}, {"-1"}, {"two"}, {""}, {"-h"}, {"1", "2"}} {
+	bad := [][]string{{"0"}, {"6"}, {"-1"}, {"two"}, {""}, {"-h"}, {"1", "2"}, {"-trace", "6"}, {"3", "-trace"}}
+	for _, args := range bad {
 		status, stdout, stderr := runSteps(args...)
 		if status != 2 || stdout != "" || !strings.Contains(stderr, "from 1 to 5") {
 			t.Errorf("%q: status %d, output %q, error %q", args, status, stdout, stderr)

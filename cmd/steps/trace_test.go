@@ -1,0 +1,87 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// traceOf returns what a step prints with -trace.
+func traceOf(t *testing.T, step string) string {
+	t.Helper()
+	status, stdout, stderr := runSteps("-trace", step)
+	if status != 0 {
+		t.Fatalf("step %s: status %d, output:\n%s%s", step, status, stdout, stderr)
+	}
+	return stdout
+}
+
+// The trace of step 3 is short, and its first screen has the lines that README.md shows, in that order.
+func TestTraceInREADME(t *testing.T) {
+	_, shown, _ := strings.Cut(readFile(t, "README.md"), "$ go run ./cmd/steps -trace 3\n")
+	shown, _, _ = strings.Cut(shown, "```")
+	if !showsRepair(shown) {
+		t.Fatalf("README.md shows no loss, gap and repair:\n%s", shown)
+	}
+	simulate(t, func(t *testing.T) {
+		lines := strings.SplitAfter(traceOf(t, "3"), "\n")
+		if len(lines) < 24 || len(lines) > 150 {
+			t.Fatalf("the trace has %d lines", len(lines))
+		}
+		screen := strings.Join(lines[:24], "")
+		rest, found := screen, false
+		for line := range strings.Lines(shown) {
+			if _, rest, found = strings.Cut(rest, line); !found {
+				t.Fatalf("%q is missing, or out of order:\n%s", line, screen)
+			}
+		}
+	})
+}
+
+// In real time, the heartbeats may fall between other messages, so that other letters are lost.
+func TestTraceShowsARepair(t *testing.T) {
+	output := traceOf(t, "3")
+	if !showsRepair(output) || !strings.Contains(output, "StreamCompleted{Seq:26}  ✗ lost\n") {
+		t.Errorf("want a letter that is lost and repaired, and a lost end:\n%s", output)
+	}
+}
+
+// showsRepair reports whether a letter is lost, the consumer subscribes from its position, and it then arrives.
+func showsRepair(output string) bool {
+	for _, m := range regexp.MustCompile(`Seq:(\d+) Elements:\[(\w)\]}  ✗ lost\n`).FindAllStringSubmatch(output, -1) {
+		loss, position, letter := regexp.QuoteMeta(m[0]), m[1], m[2]
+		gap := `From:` + position + `}  \(after a gap\)\n`
+		repair := `Seq:` + position + ` Elements:\[` + letter + `[a-z ]*\]}\n`
+		if regexp.MustCompile(`(?s)` + loss + `.*` + gap + `.*` + repair).MatchString(output) {
+			return true
+		}
+	}
+	return false
+}
+
+// In steps 1 and 2, the letters that the trace marks as lost are exactly those that are sent and do not arrive.
+func TestTraceMarksTheLostLetters(t *testing.T) {
+	marked := regexp.MustCompile(`'(\w)'(  ✗| is) lost\n`)
+	simulate(t, func(t *testing.T) {
+		for step, want := range map[string]string{"1": "ijklmnopqrstuvwxyz", "2": "el"} {
+			output, got := traceOf(t, step), ""
+			for _, m := range marked.FindAllStringSubmatch(output, -1) {
+				got += m[1]
+			}
+			if got != want {
+				t.Errorf("step %s: %q are marked, want %q:\n%s", step, got, want, output)
+			}
+		}
+	})
+}
+
+func TestTraceOverTCP(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the steps take some seconds of real time")
+	}
+	for step, message := range map[string]string{"4": "/producer Subscribe{", "5": "/receptionist announcement{"} {
+		if output := traceOf(t, step); !strings.Contains(output, message) || !strings.Contains(output, " is cut\n") {
+			t.Errorf("step %s: want %q and a cut:\n%s", step, message, output)
+		}
+	}
+}
