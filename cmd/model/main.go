@@ -54,6 +54,9 @@ func run(ctx context.Context, args []string, out, log io.Writer) int {
 		fmt.Fprintln(log, "model:", err)
 		return 2
 	}
+	if bug != "" {
+		fmt.Fprintf(out, "planted mistake: %s\n\n", find(bug).what)
+	}
 	v := explore(ctx, limit, func(v verdict) { fmt.Fprintln(log, v) })
 	switch {
 	case v.violates != "":

@@ -1,6 +1,9 @@
 package main
 
 import (
+	"io"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -65,8 +68,10 @@ func TestCommand(t *testing.T) {
 		{"-bug moth", 2, "", `no mistake "moth"`},
 		{"-limit 10", 2, "gave up", ""},
 		{"-consumers 1 -losses 0", 0, "holds: a loop is handed", ""},
-		{"-bug gap", 1, "violates order: A is handed the end after 1 elements", ""},
-		{"-bug hurry", 1, "  StreamCompleted{2}, on its way ──│", ""},
+		{"-bug gap", 1, gapOutput, ""},
+		{"-bug stranger", 1, strangerExcerpt, ""},
+		{"-bug hurry", 1, "─ StreamCompleted{Seq: 2}, on its way ─", ""},
+		{"-bug norewind", 1, "─ StreamElement{Seq: 1, Elements: []} ─", ""},
 		{"-bug loyal", 1, "violates stuck", ""},
 	} {
 		var out, log strings.Builder
@@ -74,11 +79,57 @@ func TestCommand(t *testing.T) {
 		if code != c.code || !strings.Contains(out.String(), c.out) || !strings.Contains(log.String(), c.log) {
 			t.Errorf("%s: exit %d\n%s%s", c.args, code, out.String(), log.String())
 		}
-		for line := range strings.Lines(out.String()) {
-			if utf8.RuneCountInString(line) > 81 { // with the newline
-				t.Errorf("%s: more than 80 columns: %s", c.args, line)
-			}
+		wantNarrow(t, out.String())
+	}
+}
+
+func wantNarrow(t *testing.T, out string) {
+	t.Helper()
+	for line := range strings.Lines(out) {
+		if utf8.RuneCountInString(line) > 81 { // with the newline
+			t.Errorf("more than 80 columns: %s", line)
 		}
+	}
+}
+
+const gapOutput = `planted mistake: a consumer takes what comes after a gap
+
+producer                                         consumer A
+│                                              subscribes │
+│ ◀───────────────── Subscribe{From: 0} ───────────────── │
+│ ───────────────── Subscribed{Seq: 0} ─────────────────▶ │
+│ ◀──────── StreamDemand{Received: 0, Demand: 2} ──────── │
+│ ──────── StreamElement{Seq: 0, Elements: [a]} ────────▶ │
+│ ──────── StreamElement{Seq: 1, Elements: [b]} ────✗     │
+│ ─────────────── StreamCompleted{Seq: 2} ──────────────▶ │
+
+violates order: A is handed the end, but not position 1
+`
+
+const strangerExcerpt = `
+│                                                         │         subscribes │
+│ ◀─────────────────────────── Subscribe{From: 0} ──────────────────────────── │
+│ ◀──────── StreamDemand{Received: 0, Demand: 1} ──────── │                    │
+│ ──────────────────────────── Subscribed{Seq: 0} ───────────────────────✗     │
+`
+
+func TestOutputOfEveryMistake(t *testing.T) {
+	needB := []string{"stranger", "noreset", "deaf", "loyal"}
+	unreadable := regexp.MustCompile(`mistake: it |\{\d|, \d\}|\b1 elements`)
+	for _, m := range mistakes {
+		var stdout strings.Builder
+		run(t.Context(), []string{"-bug", m.name}, &stdout, io.Discard)
+		out := stdout.String()
+		if !strings.HasPrefix(out, "planted mistake: "+m.what+"\n") {
+			t.Errorf("%s does not begin with the mistake:\n%s", m.name, out)
+		}
+		if found := unreadable.FindString(out); found != "" {
+			t.Errorf("%s says %q:\n%s", m.name, found, out)
+		}
+		if want := slices.Contains(needB, m.name); strings.Contains(out, "B\n") != want {
+			t.Errorf("%s should draw consumer B: %t\n%s", m.name, want, out)
+		}
+		wantNarrow(t, out)
 	}
 }
 

@@ -408,7 +408,7 @@ func (t *step) checkReceived(before consumer) {
 	rival := t.consumers[1-x].phase != absent || t.spent.again > 0
 	hadAll := before.ended && before.acknowledged() == before.received
 	t.check(c.phase == running || before.left || hadAll || rival, "refusal", "%v, which has no rival, is refused", x)
-	t.check(!c.ended || c.received == end, "order", "%v is handed the end after %d elements", x, c.received)
+	t.check(!c.ended || c.received == end, "order", "%v is handed the end, but not position %d", x, c.received)
 	t.noteFinished()
 	if c.received == before.received || t.heard.kind() == Subscribed {
 		return
