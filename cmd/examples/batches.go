@@ -1,8 +1,9 @@
-// Batches: a consumer writes a stream to a slow store, such as a database. Each write takes all the rows that have
-// arrived during the one before, so the batches grow when the store falls behind, and no row waits for a batch to fill.
+// Batches: a consumer writes a stream to a slow store, such as a database. Each write takes all the rows that are
+// waiting, so no row waits for a batch to fill.
 //
 // A batch is acknowledged only after its write, so no row is lost when the importer fails, is interrupted or is killed:
-// the next importer goes on with the same stream. When exportRows returns nil, every row is in the store.
+// the next importer goes on with the same stream, and waits if its predecessor is still running. When exportRows returns
+// nil, every row is in the store.
 //
 // It does not guarantee that a row is written only once. Up to a window of rows is redelivered after a kill, so write
 // in a way that can be repeated. And the stream does not outlive the exporter: if that ends early, the importer gets an
@@ -11,10 +12,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"iter"
+	"log/slog"
+	"time"
 
 	"casty"
 )
@@ -29,13 +34,9 @@ type rowProducer = casty.ActorRef[casty.StreamProducerMsg[Row]]
 
 var rowsKey = casty.NewServiceKey[casty.StreamProducerMsg[Row]]("rows")
 
-// The batch that is being written and the one that is arriving share the window, so the window is twice the batch that
-// is wanted. If the exporter keeps up, batches reach that size on average. But they need not share the window evenly:
-// batches of 1 and 199 rows may alternate, and the store must be able to take a whole window at once.
-const (
-	wantedBatch = 100
-	rowWindow   = 2 * wantedBatch
-)
+// The window is the largest batch, so make it no larger than the store can take at once. A batch can have any size up
+// to that, even if the exporter keeps up.
+const rowWindow = 200
 
 // exportRows is the producer's process. If rows yields an error, the importer gets the rows before it, and then its text.
 func exportRows(ctx context.Context, cfg casty.Config, rows iter.Seq2[Row, error]) error {
@@ -66,19 +67,42 @@ func exportRows(ctx context.Context, cfg casty.Config, rows iter.Seq2[Row, error
 }
 
 // importRows is the consumer's process. cfg.Seeds must hold the exporter's address. It returns nil when the stream is
-// complete, and every row has been written.
+// complete. When ctx is cancelled, it finishes the write that is under way, and returns nil, too.
+//
+// If it is still waiting when its predecessor completes the stream, it returns an error, because all that it can see is
+// that the exporter has gone.
 func importRows(ctx context.Context, cfg casty.Config, write func([]Row) error) error {
 	client, err := casty.Connect(ctx, cfg)
 	if err != nil {
+		if ctx.Err() != nil {
+			return nil
+		}
 		return err
 	}
 	defer client.Close()
+
+	var producer rowProducer
 	for listing := range casty.Listings(ctx, client, rowsKey) { // the producer may not be listed yet
 		if len(listing.Instances) > 0 {
-			return writeBatches(ctx, client, listing.Instances[0].Ref, write)
+			producer = listing.Instances[0].Ref
+			break
 		}
 	}
-	return context.Cause(ctx)
+	for ctx.Err() == nil {
+		err := writeBatches(ctx, client, producer, write)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if !errors.Is(err, casty.ErrAlreadySubscribed) {
+			return err
+		}
+		slog.Warn("waiting for another importer to leave", "producer", producer)
+		select {
+		case <-time.After(cmp.Or(cfg.Heartbeat, time.Second)):
+		case <-ctx.Done():
+		}
+	}
+	return nil
 }
 
 func writeBatches(ctx context.Context, client *casty.System, producer rowProducer, write func([]Row) error) error {
@@ -102,7 +126,10 @@ func writeBatches(ctx context.Context, client *casty.System, producer rowProduce
 		}
 	}
 	// Complete waits for the consumer's last message, which the consumer repeats until it is answered or has timed out.
-	<-consumer.Watch(context.Background(), client)
+	select {
+	case <-consumer.Watch(ctx, client):
+	case <-ctx.Done():
+	}
 	return nil
 }
 

@@ -78,14 +78,20 @@ func (s simulation) wantEnd(task *task, want error) {
 	}
 }
 
-// isolate keeps a host from all others for a while.
-func (s simulation) isolate(host string, d time.Duration) {
+// cutOff keeps a host from all others.
+func (s simulation) cutOff(host string) {
 	for _, route := range []simnet.Route{{From: host}, {To: host}} {
 		s.network.Block(route, simnet.ErrNoAnswer)
 		s.network.Lose(route)
-		defer s.network.Unblock(route)
 	}
+}
+
+// isolate cuts a host off for a while.
+func (s simulation) isolate(host string, d time.Duration) {
+	s.cutOff(host)
 	time.Sleep(d)
+	s.network.Unblock(simnet.Route{From: host})
+	s.network.Unblock(simnet.Route{To: host})
 }
 
 // wantEachOnce checks that n things have been handled, and none of them twice.
@@ -440,41 +446,91 @@ func (s simulation) startExporter(n int, end error) *task {
 }
 
 // startImporter starts an importer whose writes take a second each.
-func (s simulation) startImporter(store *tally, writes *atomic.Int64) *task {
-	return s.start("importer", func(ctx context.Context, cfg casty.Config) error {
+func (s simulation) startImporter(host string, store *tally) *task {
+	return s.start(host, func(ctx context.Context, cfg casty.Config) error {
 		return importRows(ctx, cfg, func(rows []Row) error {
+			if len(rows) > rowWindow {
+				s.t.Errorf("a batch has %d rows, which is more than the window", len(rows))
+			}
 			time.Sleep(time.Second)
 			for _, row := range rows {
 				store.add(row.Key)
 			}
-			writes.Add(1)
 			return nil
 		})
 	}, "exporter")
 }
 
-func TestBatchesHaveTheWantedSize(t *testing.T) {
+func TestImporterWaitsForItsPredecessor(t *testing.T) {
 	simulate(t, func(t *testing.T, s simulation) {
-		const total = 50 * wantedBatch
-		store, writes := newTally(), new(atomic.Int64)
+		const total = 100 * rowWindow
+		store := newTally()
 		exporter := s.startExporter(total, nil)
-		importer := s.startImporter(store, writes)
-		time.Sleep(10500 * time.Millisecond)
-		importer.cancel()
-		s.wantEnd(importer, context.Canceled)
-		s.wantEnd(s.startImporter(store, writes), nil)
+		first := s.startImporter("first", store)
+		time.Sleep(5 * time.Second)
+		second := s.startImporter("second", store)
+		time.Sleep(time.Minute + 500*time.Millisecond) // longer than any timeout
+		first.cancel()
+		s.wantEnd(second, nil)
+		s.wantEnd(first, nil)
 		s.wantEnd(exporter, nil)
 		wantEachOnce(t, store, total)
-		if average := total / writes.Load(); average < wantedBatch*9/10 {
-			t.Errorf("the average batch has %d rows, want %d", average, wantedBatch)
+	})
+}
+
+func TestWaitingImporterEndsWithTheExporter(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		exporter := s.startExporter(10*rowWindow, nil)
+		first := s.startImporter("first", newTally())
+		time.Sleep(2 * time.Second)
+		second := s.startImporter("second", newTally())
+		s.wantEnd(first, nil)
+		s.wantEnd(exporter, nil)
+		time.AfterFunc(time.Minute, second.cancel) // makes it return nil, if it is still waiting
+		<-second.done
+		if !errors.Is(second.err, casty.ErrStopped) && !errors.Is(second.err, casty.ErrUnreachable) {
+			t.Errorf("the second importer has returned %v, want an error that says that the exporter has gone", second.err)
 		}
 	})
+}
+
+func TestInterruptedImporterReturnsNil(t *testing.T) {
+	for while, prepare := range map[string]func(simulation){
+		"connecting": func(simulation) {},
+		"looking for the producer": func(s simulation) {
+			s.start("exporter", func(ctx context.Context, cfg casty.Config) error { return collect(ctx, cfg, nil) })
+		},
+		"writing": func(s simulation) { s.startExporter(100*rowWindow, nil) },
+		"waiting for its predecessor": func(s simulation) {
+			s.startExporter(100*rowWindow, nil)
+			s.startImporter("first", newTally())
+			time.Sleep(time.Second)
+		},
+		"repeating its last acknowledgement": func(s simulation) {
+			s.startExporter(1, nil)
+			time.AfterFunc(500*time.Millisecond, func() { s.cutOff("importer") })
+		},
+	} {
+		t.Run(while, func(t *testing.T) {
+			simulate(t, func(t *testing.T, s simulation) {
+				prepare(s)
+				importer := s.startImporter("importer", newTally())
+				time.Sleep(5500 * time.Millisecond)
+				interrupted := time.Now()
+				importer.cancel()
+				s.wantEnd(importer, nil)
+				if took := time.Since(interrupted); took > 5*time.Second {
+					t.Errorf("the importer has gone on for %v", took)
+				}
+			})
+		})
+	}
 }
 
 func TestExportCompletesThoughTheLastAcknowledgementIsLost(t *testing.T) {
 	simulate(t, func(t *testing.T, s simulation) {
 		exporter := s.startExporter(1, nil)
-		importer := s.startImporter(newTally(), new(atomic.Int64))
+		importer := s.startImporter("importer", newTally())
 		time.Sleep(500 * time.Millisecond) // until the only write is under way
 		s.isolate("importer", 10*time.Second)
 		s.wantEnd(importer, nil)
@@ -486,7 +542,7 @@ func TestImporterLearnsThatTheExportHasFailed(t *testing.T) {
 	simulate(t, func(t *testing.T, s simulation) {
 		store := newTally()
 		exporter := s.startExporter(300, io.ErrUnexpectedEOF)
-		importer := s.startImporter(store, new(atomic.Int64))
+		importer := s.startImporter("importer", store)
 		s.wantEnd(exporter, io.ErrUnexpectedEOF)
 		<-importer.done
 		if importer.err == nil || !strings.HasSuffix(importer.err.Error(), io.ErrUnexpectedEOF.Error()) {
@@ -541,5 +597,36 @@ func TestBackPressureAndCancellationPassThroughTheStage(t *testing.T) {
 		if got := readings.Load(); got > 1000 { // two windows of 256 and two buffers hold about 550
 			t.Errorf("the sensor has made %d readings while the display was stuck", got)
 		}
+	})
+}
+
+func TestOnlyTheSensorSurvivesAKilledStage(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		var readings Celsius
+		sensor := s.start("sensor", func(ctx context.Context, cfg casty.Config) error {
+			return measure(ctx, cfg, func(context.Context) (Celsius, error) {
+				time.Sleep(time.Second)
+				if readings++; readings > 100 {
+					return 0, io.EOF
+				}
+				return readings, nil
+			})
+		})
+		runDisplay := func(ctx context.Context, cfg casty.Config) error {
+			return display(ctx, cfg, func(Fahrenheit) error { return nil })
+		}
+		s.start("converter", convert, "sensor")
+		last := s.start("display", runDisplay, "converter")
+		time.Sleep(5 * time.Second)
+
+		s.cutOff("converter") // which is all that the others see of a kill
+		killed := time.Now()
+		s.start("successor", convert, "sensor")
+		s.wantEnd(last, casty.ErrUnreachable)
+		if took := time.Since(killed); took < 29*time.Second || took > 35*time.Second {
+			t.Errorf("the display has failed after %v, want about 30 s", took)
+		}
+		s.wantEnd(s.start("display2", runDisplay, "successor"), nil)
+		s.wantEnd(sensor, nil)
 	})
 }

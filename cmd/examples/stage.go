@@ -8,8 +8,9 @@
 //
 // It does not guarantee delivery from end to end, because an acknowledgement covers one hop. When the sensor's process
 // returns nil, the stage has its readings, but the display may never get them. If the stage or the display is killed,
-// the process before it waits for a successor. The stream then goes on without an error, though readings may be missing
-// or repeated. If that will not do, let the last consumer ask again from an offset, as in request.go.
+// the process before it waits for a successor, and goes on without an error, though readings may be missing or repeated.
+// If that will not do, let the last consumer ask again from an offset, as in request.go. The display does not survive
+// a killed stage: it fails after 30 seconds, or as soon as a new stage answers at the same address.
 
 package main
 
