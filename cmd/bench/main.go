@@ -2,10 +2,10 @@
 //
 //	go run ./cmd/bench
 //
-// Each figure comes from two new processes, which talk over TCP on this machine. For the ratios,
-// they take turns with two that use only encoding/gob, with the same window. So other programs
-// slow down both. An element has two strings, a float and an integer, and the slow link carries
-// 10 MB per second. The small stream beside large ones also takes that link. On a virtual machine without other work:
+// Each figure, except those for memory, comes from two new processes, which talk over TCP on this machine. For the
+// ratios, they take turns with two that use only encoding/gob, with the same window. So other programs slow down both.
+// An element has two strings, a float and an integer, and the slow link carries 10 MB per second. The small stream
+// beside large ones also takes that link. On a virtual machine without other work:
 //
 //	go1.26.8, linux/amd64, 2 processors, medians of 5
 //
@@ -25,8 +25,9 @@
 //
 // The 500 streams have elements of 1 KiB. They are measured for five seconds, in which each gets two or three turns.
 //
-// Memory is heap and stacks of both ends, right after a garbage collection. More than half of an idle stream is the
-// sink's buffer of 256 elements and the two mailboxes.
+// Memory is the heap and stacks of one process that runs both ends, right after a garbage collection. More than half of
+// an idle stream is the sink's buffer of 256 elements and the two mailboxes. The figure for the full stream counts only
+// the consumer's copies, because the producer's elements all share one payload.
 //
 // With a window of 256, each process is idle half of the time. A window's round trip passes through seven
 // goroutines, which must be woken in turn; with gob alone there are two. To close the gap, Put and the loop would
