@@ -10,12 +10,13 @@ import (
 	"sync"
 	"time"
 
+	"casty"
 	"casty/cmd/simnet"
 )
 
 // everything runs three nodes and the client. Each has a casty.System of its own.
 func (p *program) everything(ctx context.Context, args []string) error {
-	client := clientConfig{sensors: len(sensors), start: time.Minute, lost: 30 * time.Second,
+	client := supervisor{sensors: len(sensors), start: time.Minute, lost: 30 * time.Second,
 		grace: 2 * time.Second, show: p.showReading, out: p.out}
 	var cutter simnet.Cutter
 	p.flags.DurationVar(&cutter.After, "cut", 0, "cut every connection when it has lasted for this `time`")
@@ -59,24 +60,23 @@ To run only one part, put its name first:
 	defer stopNodes()
 	var nodes sync.WaitGroup
 	for i, sensor := range sensors {
-		node := nodeConfig{system: system, nodes: len(sensors), sensor: sensor.Name,
-			buffer: p.buffer, readings: p.measure(nodesCtx, sensor), out: p.out}
+		node := p.nodeConfig(nodesCtx, system, len(sensors), sensor)
 		if i == 0 {
 			node.system.Listener, node.monitor = seed, p.showAlert
 		}
 		nodes.Go(func() {
-			if err := runNode(nodesCtx, node); err != nil {
+			if err := runNode(nodesCtx, node); err != nil && nodesCtx.Err() == nil {
 				fail(err)
 			}
 		})
 	}
 	client.system = system
-	streams, err := runClient(ctx, client)
+	streams, err := client.run(ctx)
 	total := printTable(streams, p.out)
 	if err := errors.Join(total.err, err); err != nil {
 		fail(err)
 	}
-	context.AfterFunc(ctx, stopNodes) // not earlier, as an interrupted client still needs the monitor
+	stopNodes() // not earlier, as an interrupted client still needs the monitor
 	nodes.Wait()
 	if cutter.After > 0 {
 		p.out.print(fmt.Sprintf("%d connections were cut", cutter.Cuts()))
@@ -89,42 +89,58 @@ To run only one part, put its name first:
 		p.out.compare("%d anomalies found, %d alerts received by the monitor", total.anomalies, int(p.alerts.Load())))
 }
 
-func (p *program) node(ctx context.Context, args []string) (err error) {
-	cfg := nodeConfig{buffer: p.buffer, out: p.out}
+func (p *program) node(ctx context.Context, args []string) error {
 	address := p.flags.String("address", "127.0.0.1:25520", "the `host:port` that others dial")
 	bind := p.flags.String("bind", "", "the `host:port` to listen on, if it is not the address")
 	seeds := p.flags.String("seeds", "", "the nodes to contact first, as `host:port,...`")
 	kind := p.flags.String("sensor", "temp", "what to measure: `temp, humidity or pressure`")
 	monitor := p.flags.Bool("alert-monitor", false, "also run the monitor; one node should")
-	p.flags.IntVar(&cfg.nodes, "nodes", 3, "the `number` of nodes to wait for, this one included")
+	nodes := p.flags.Int("nodes", 3, "the `number` of nodes to wait for, this one included")
 	p.sensorFlags(time.Second)
 	p.systemFlags()
 	if err := p.parse(args, `Runs a node, which offers the readings of a sensor as a stream. It exits when a
-client has received all of them.`); err != nil {
+client has received all of them. The node with the monitor stays until no sensor
+is left in the cluster, and it has the last alert.`); err != nil {
 		return err
 	}
 	sensor, err := sensorNamed(*kind)
 	if err != nil {
 		return usageError{err}
 	}
-	if cfg.system, err = p.system(*seeds); err != nil {
+	system, err := p.system(*seeds)
+	if err != nil {
 		return err
 	}
+	cfg := p.nodeConfig(ctx, system, *nodes, sensor)
 	cfg.system.Address = *address
 	if *bind != "" {
 		if cfg.system.Listener, err = net.Listen("tcp", *bind); err != nil {
 			return err
 		}
 	}
-	cfg.sensor, cfg.readings = sensor.Name, p.measure(ctx, sensor)
 	if *monitor {
 		cfg.monitor = p.showAlert
 	}
-	return runNode(ctx, cfg)
+	return cmp.Or(runNode(ctx, cfg), context.Cause(ctx))
+}
+
+// nodeConfig returns the settings of a node that says what it is doing.
+func (p *program) nodeConfig(ctx context.Context, system casty.Config, nodes int, sensor Sensor) nodeConfig {
+	cfg := nodeConfig{system: system, nodes: nodes, sensor: sensor.Name, buffer: p.buffer}
+	var self string
+	cfg.started = func(address string) {
+		self = address
+		p.out.say("node", "%s is waiting for a cluster of %s", self, count(nodes, "node"))
+	}
+	cfg.readings = func(put func(SensorReading) bool) {
+		p.out.say("node", "%s is measuring %v", self, sensor)
+		p.measure(ctx, sensor, put)
+	}
+	return cfg
 }
 
 func (p *program) client(ctx context.Context, args []string) (err error) {
-	cfg := clientConfig{grace: 5 * time.Second, show: p.showReading, out: p.out}
+	cfg := supervisor{grace: 5 * time.Second, show: p.showReading, out: p.out}
 	seeds := p.flags.String("seeds", "127.0.0.1:25520", "the nodes to contact first, as `host:port,...`")
 	patience := p.flags.Duration("patience", 0, "the `time` to wait for the sensors at the start (default: no limit), and for\n"+
 		"a sensor or monitor that does not answer (default 30s)")
@@ -141,8 +157,8 @@ client receives the rest of the readings.`); err != nil {
 	if cfg.system, err = p.system(*seeds); err != nil {
 		return err
 	}
-	cfg.start, cfg.lost = cmp.Or(*patience, 365*24*time.Hour), cmp.Or(*patience, 30*time.Second)
-	streams, err := runClient(ctx, cfg)
+	cfg.start, cfg.lost = cmp.Or(*patience, forever), cmp.Or(*patience, 30*time.Second)
+	streams, err := cfg.run(ctx)
 	if streams == nil {
 		return err
 	}
@@ -166,9 +182,20 @@ The first time, it also creates the authority that signs them.`); err != nil {
 	return writeCertificates(*dir, strings.Split(*names, ","), p.out)
 }
 
-func (p *program) showReading(reading SensorReading) { p.out.say("reading", "%v", reading) }
+func (p *program) showReading(reading SensorReading) {
+	p.out.say("reading", "%v", reading)
+	p.shown.Store(reading.Sensor, reading.Seq)
+}
 
+// showAlert shows an alert. The client puts an alert just before it shows the reading, so if the two
+// share the output, the alert waits for its reading.
 func (p *program) showAlert(alert Alert) {
+	for p.single {
+		if seq, ok := p.shown.Load(alert.Reading.Sensor); ok && seq.(int) >= alert.Reading.Seq {
+			break
+		}
+		time.Sleep(time.Millisecond)
+	}
 	p.out.say("alert", "%v", alert)
 	p.alerts.Add(1)
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +35,7 @@ type program struct {
 	pushed  atomic.Int64 // the readings that the sensors have put into streams
 	waiting atomic.Int64 // the sensors that are waiting in a long Put
 	alerts  atomic.Int64 // the alerts that the monitor has received
+	shown   sync.Map     // by sensor: the Seq of the last reading that the client has shown
 }
 
 // A usageError is a mistake in the command line.
@@ -77,7 +79,7 @@ func (p *program) sensorFlags(interval time.Duration) {
 	p.flags.Uint64Var(&p.random, "random", 0, "the `seed` of random readings; 0 selects a wave")
 }
 
-func (p *program) clientFlags(cfg *clientConfig) {
+func (p *program) clientFlags(cfg *supervisor) {
 	p.flags.IntVar(&cfg.window, "window", 256, "the `number` of readings of each sensor that can wait for the client")
 	p.flags.DurationVar(&cfg.slow, "slow", 0, "the `time` that the client takes for each reading")
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -27,10 +26,10 @@ func startSensor(t *testing.T) *casty.System {
 }
 
 // interruptAt returns a client's settings, and a context that ends while the client shows a certain reading.
-func interruptAt(t *testing.T, seed string, seq int) (context.Context, clientConfig) {
+func interruptAt(t *testing.T, seed string, seq int) (context.Context, supervisor) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	t.Cleanup(interrupt)
-	return ctx, clientConfig{
+	return ctx, supervisor{
 		system: casty.Config{Seeds: []string{seed}}, sensors: 1, window: 256,
 		start: time.Minute, lost: time.Minute, grace: time.Minute, out: &console{w: io.Discard},
 		show: func(reading SensorReading) {
@@ -41,69 +40,25 @@ func interruptAt(t *testing.T, seed string, seq int) (context.Context, clientCon
 	}
 }
 
-// An interrupted client delivers the alerts for what it has shown, and the monitor goes on expecting another.
+// An interrupted client delivers the alerts for what it has shown, and the next one those for the rest.
 func TestInterruptedClientDeliversAlerts(t *testing.T) {
 	t.Parallel()
-	node := startSensor(t)
-	var alerts []int
-	m := newMonitor(node, func(alert Alert) { alerts = append(alerts, alert.Reading.Seq) })
-	if _, err := casty.Spawn(node, "monitor", casty.Discoverable(MonitorKey, m.run)); err != nil {
+	node, alerts := startSensor(t), make(chan int, 60)
+	if _, err := spawnMonitor(t.Context(), node, func(alert Alert) { alerts <- alert.Reading.Seq }); err != nil {
 		t.Fatal(err)
 	}
-
-	ctx, cfg := interruptAt(t, node.Address(), 3)
-	show, other := cfg.show, cfg
-	cfg.show = func(reading SensorReading) {
-		if reading.Seq == 1 { // a client that is refused must not end the monitor's work either
-			if streams, err := runClient(t.Context(), other); err != nil || !errors.Is(streams[0].err, casty.ErrAlreadySubscribed) {
-				t.Errorf("the second client was not refused: %v", err)
-			}
+	var got []int
+	for _, last := range []int{3, 60} {
+		ctx, client := interruptAt(t, node.Address(), last)
+		if _, err := client.run(ctx); err != nil {
+			t.Fatal(err)
 		}
-		show(reading)
-	}
-	if _, err := runClient(ctx, cfg); err != nil {
-		t.Fatal(err)
-	}
-	if !expectsMore(&m.clients) {
-		t.Error("the monitor expects no further client")
-	}
-	if want := []int{2, 3}; !slices.Equal(alerts, want) {
-		t.Errorf("alerts %v, want %v", alerts, want)
-	}
-
-	if _, err := runClient(interruptAt(t, node.Address(), 0)); err != nil {
-		t.Fatal(err)
-	}
-	if expectsMore(&m.clients) {
-		t.Error("the monitor still expects a client")
-	}
-	if want := anomalies(t, 60); !slices.Equal(alerts, want) {
-		t.Errorf("alerts %v, want %v", alerts, want)
-	}
-}
-
-// expectsMore waits until no client is sending, and reports whether the monitor expects another.
-func expectsMore(c *clients) bool {
-	for {
-		c.mu.Lock()
-		sending, noMore := c.sending, c.noMore
-		c.mu.Unlock()
-		if sending == 0 {
-			return !noMore
+		for len(alerts) > 0 {
+			got = append(got, <-alerts)
 		}
-		<-c.changed
-	}
-}
-
-// Without a monitor, an interrupted client gives up and says so, even if it is waiting in Put.
-func TestInterruptedClientWithoutMonitor(t *testing.T) {
-	t.Parallel()
-	ctx, cfg := interruptAt(t, startSensor(t).Address(), anomalies(t, 60)[16]) // the sink holds 16 alerts
-	out := newOutput()
-	cfg.grace, cfg.lost, cfg.out = 10*time.Millisecond, time.Hour, &console{w: out}
-	_, err := runClient(ctx, cfg)
-	if err == nil || !strings.Contains(out.String(), "some alerts may be lost") {
-		t.Errorf("error %v, and output:\n%s", err, out)
+		if want := anomalies(t, last); !slices.Equal(got, want) {
+			t.Errorf("alerts %v, want %v", got, want)
+		}
 	}
 }
 
@@ -118,7 +73,7 @@ func TestCancellingClientDeliversAlerts(t *testing.T) {
 	exited := make(chan error, 1)
 	go func() {
 		exited <- runNode(t.Context(), nodeConfig{
-			system: casty.Config{Listener: listener}, nodes: 1, sensor: "temp", out: &console{w: io.Discard},
+			system: casty.Config{Listener: listener}, nodes: 1, sensor: "temp", started: func(string) {},
 			readings: sensors[0].measure(t.Context(), 1000, 0, 0),
 			monitor: func(alert Alert) {
 				time.Sleep(10 * time.Millisecond) // a monitor that is behind
@@ -128,7 +83,7 @@ func TestCancellingClientDeliversAlerts(t *testing.T) {
 	}()
 	ctx, cfg := interruptAt(t, listener.Addr().String(), 90)
 	cfg.cancel = true
-	if _, err := runClient(ctx, cfg); err != nil {
+	if _, err := cfg.run(ctx); err != nil {
 		t.Error(err)
 	}
 	if err := <-exited; !errors.Is(err, casty.ErrCancelled) {

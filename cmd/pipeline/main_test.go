@@ -39,6 +39,18 @@ func TestEverything(t *testing.T) {
 	}
 }
 
+func TestAlertFollowsItsReading(t *testing.T) {
+	t.Parallel()
+	shown := map[string]bool{}
+	for line := range strings.Lines(start(t, "-interval 0 -readings 1000 -window 1").exits(0)) {
+		if reading, ok := strings.CutPrefix(line, "reading  "); ok {
+			shown[strings.TrimSpace(reading)] = true
+		} else if alert, ok := strings.CutPrefix(line, "alert    "); ok && !shown[strings.Split(alert, " is above")[0]] {
+			t.Fatalf("comes before its reading: %s", line)
+		}
+	}
+}
+
 // The run without flags shows back pressure: while the client is busy, each sensor waits in Put.
 func TestFirstRun(t *testing.T) {
 	skipIfShort(t)

@@ -15,7 +15,6 @@ type summary struct {
 	readings, anomalies int
 	latest              []float64 // the last 20 values
 	err                 error     // why the stream has ended early, if it has
-	leftOpen            bool      // another client gets the rest of the stream
 }
 
 func (s *summary) add(reading SensorReading) {

@@ -1,0 +1,197 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"casty"
+	"casty/cmd/simnet"
+	"casty/cmd/simtest"
+)
+
+// These tests run in simulated time, so that they decide the order in which things happen.
+
+// A cluster has two nodes: temp, which has the monitor, and humidity. Each produces a reading per second.
+type cluster struct {
+	t       *testing.T
+	network *simnet.Network
+	alerts  chan Alert
+	exited  chan error   // yields the result of each node
+	slow    atomic.Int64 // how many seconds the monitor takes for an alert
+}
+
+func startCluster(t *testing.T, tempReadings, humidityReadings int) *cluster {
+	c := &cluster{t: t, network: simnet.New(1), alerts: make(chan Alert, 100), exited: make(chan error, 2)}
+	for i, readings := range []int{tempReadings, humidityReadings} {
+		host := sensors[i].Name
+		cfg := nodeConfig{system: c.config(host), nodes: 2, sensor: host, buffer: 16,
+			readings: sensors[i].measure(t.Context(), readings, time.Second, 0), started: func(string) {}}
+		cfg.system.Listener = c.network.Listen(host)
+		if i == 0 {
+			cfg.monitor = func(alert Alert) {
+				time.Sleep(time.Duration(c.slow.Load()) * time.Second)
+				c.alerts <- alert
+			}
+		}
+		go func() { c.exited <- runNode(t.Context(), cfg) }()
+	}
+	return c
+}
+
+func (c *cluster) config(host string) casty.Config {
+	return casty.Config{Seeds: []string{"temp:1", "humidity:1"}, Dial: c.network.Dialer(host), Logger: slog.New(slog.DiscardHandler)}
+}
+
+// client returns a client for a number of sensors. The first of them is humidity.
+func (c *cluster) client(host string, sensors int) supervisor {
+	return supervisor{system: c.config(host), sensors: sensors, window: 256, start: time.Minute, lost: time.Minute,
+		grace: time.Minute, show: func(SensorReading) {}, out: &console{w: io.Discard}}
+}
+
+// run runs a client, and returns what it has received in all.
+func (c *cluster) run(ctx context.Context, client supervisor) summary {
+	streams, err := client.run(ctx)
+	if err != nil {
+		c.t.Error(err)
+	}
+	return printTable(streams, client.out)
+}
+
+// exits checks that both nodes exit, and how many alerts the monitor has by then.
+func (c *cluster) exits(alerts int) {
+	c.t.Helper()
+	for range 2 {
+		select {
+		case err := <-c.exited:
+			if err != nil {
+				c.t.Error(err)
+			}
+		case <-time.After(time.Minute):
+			c.t.Fatal("a node does not exit")
+		}
+	}
+	if len(c.alerts) != alerts {
+		c.t.Errorf("the monitor has %d alerts, want %d", len(c.alerts), alerts)
+	}
+}
+
+// Each of two clients gets one sensor, and is refused by the other.
+func TestClientsSplitTheSensors(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
+		c := startCluster(t, 20, 20)
+		holder, err := casty.Connect(t.Context(), c.config("holder")) // keeps temp from the first client
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		temp := casty.Lookup(holder, SensorKey).Instances[1].Ref
+		consumer, err := casty.Spawn(holder, "reader", casty.StreamConsumer(temp, casty.KeepOpen()))
+		if err == nil {
+			_, err = casty.GetSource(t.Context(), holder, consumer)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		totals := make(chan summary)
+		go func() { totals <- c.run(t.Context(), c.client("first", 2)) }()
+		time.Sleep(3 * time.Second)
+		holder.Close()
+		go func() { totals <- c.run(t.Context(), c.client("second", 2)) }()
+		for range 2 {
+			if total := <-totals; total.readings != 20 || !errors.Is(total.err, casty.ErrAlreadySubscribed) {
+				t.Errorf("a client has received %d readings: %v", total.readings, total.err)
+			}
+		}
+		c.exits(7 + 8)
+	})
+}
+
+// The monitor stays while another node has readings, though its own sensor has finished, and one client
+// has been refused and another interrupted.
+func TestMonitorWaitsForTheNextClient(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
+		c := startCluster(t, 1, 20)
+		ctx, interrupt := context.WithCancel(t.Context())
+		first := c.client("first", 2)
+		first.show = func(reading SensorReading) {
+			if reading.Seq == 5 {
+				if total := c.run(ctx, c.client("second", 1)); !errors.Is(total.err, casty.ErrAlreadySubscribed) {
+					t.Errorf("the second client was not refused: %v", total.err)
+				}
+				interrupt()
+			}
+		}
+		c.run(ctx, first)
+		time.Sleep(10 * time.Minute)
+		c.run(t.Context(), c.client("third", 1))
+		c.exits(8)
+	})
+}
+
+// The monitor is still behind long after the sensors have finished.
+func TestSlowMonitorFinishes(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
+		c := startCluster(t, 20, 20)
+		c.slow.Store(4)
+		c.run(t.Context(), c.client("client", 2))
+		c.exits(7 + 8)
+	})
+}
+
+// The last client has all its readings before the monitor has heard of it.
+func TestMonitorWaitsForALostRef(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
+		c := startCluster(t, 1, 20)
+		ctx, interrupt := context.WithTimeout(t.Context(), 3500*time.Millisecond)
+		defer interrupt()
+		c.run(ctx, c.client("first", 2)) // leaves only readings of humidity
+		time.Sleep(time.Minute)
+		last := c.client("last", 1)
+		last.system.Seeds = []string{"humidity:1"}
+		toMonitor := simnet.Route{From: "last", To: "temp"}
+		c.network.Block(toMonitor, errors.New("refused"))
+		last.show = func(reading SensorReading) {
+			if reading.Seq == 20 {
+				c.network.Unblock(toMonitor)
+			}
+		}
+		c.run(t.Context(), last)
+		c.exits(8)
+	})
+}
+
+// Without a monitor, the client ends up waiting in Put. If it is interrupted there, it gives up and says
+// so, and leaves that reading to the next client.
+func TestInterruptedClientWithoutMonitor(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
+		c := startCluster(t, 1, 60)
+		c.network.Block(simnet.Route{From: "first", To: "temp"}, errors.New("refused"))
+		var shown []int
+		first, next, out := c.client("first", 1), c.client("next", 2), newOutput()
+		first.system.Seeds, first.out, first.lost = []string{"humidity:1"}, &console{w: out}, 2*time.Hour
+		first.show = func(reading SensorReading) {
+			if reading.Sensor == "humidity" {
+				shown = append(shown, reading.Seq)
+			}
+		}
+		next.show = first.show
+		ctx, interrupt := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer interrupt()
+		streams, err := first.run(ctx)
+		if err == nil || streams[0].anomalies != 16 || !strings.Contains(out.String(), "some alerts may be lost") {
+			t.Errorf("error %v, and output:\n%s", err, out)
+		}
+		total := c.run(t.Context(), next)
+		if len(shown) != 60 || !consecutive(shown) {
+			t.Errorf("the two clients have shown %v", shown)
+		}
+		c.exits(total.anomalies)
+	})
+}

@@ -1,0 +1,111 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"casty"
+)
+
+const forever = 365 * 24 * time.Hour
+
+// A supervisor runs the client. It shows what arrives, and decides when the client has to give up.
+type supervisor struct {
+	system  casty.Config
+	sensors int                 // how many to receive from
+	start   time.Duration       // how long to wait for them
+	lost    time.Duration       // how long to wait for a sensor or monitor that does not answer
+	grace   time.Duration       // how long the alerts may still take once the client is interrupted
+	window  int                 // how many readings of each sensor can wait for the client
+	slow    time.Duration       // how long to pause after each reading
+	cancel  bool                // an interruption cancels the streams, instead of leaving them to the next client
+	show    func(SensorReading) // prints a reading
+	out     *console
+}
+
+// run runs the client. Cancelling ctx interrupts it. It returns a summary of each stream, which includes
+// that stream's error. The other error is about the client itself and its alerts.
+func (s supervisor) run(ctx context.Context) (streams []*summary, err error) {
+	s.out.say("client", "is looking for %s", count(s.sensors, "sensor"))
+	// An interruption ends only the loops over the readings. The next client will not get those that this
+	// one has shown, so their alerts must outlast ctx.
+	clientCtx, giveUp := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer giveUp(nil)
+	clientCtx, cancel := context.WithTimeout(clientCtx, forever) // or Connect would give up after ten seconds
+	defer cancel()
+	leaving := casty.KeepOpen() // however this client ends, the next one gets everything that this one has not shown
+	if s.cancel {
+		leaving = casty.AckLate() // the same if this client dies, but an interruption cancels the stream
+	}
+	began, ended, result := make(chan *casty.System), make(chan *summary), make(chan error)
+	go func() {
+		result <- runClient(clientCtx, s.system, s.sensors, s.observer(ctx, began, ended),
+			casty.Window(s.window), casty.PeerTimeout(s.lost), leaving)
+	}()
+
+	timeout, interrupted, receiving := time.After(s.start), ctx.Done(), false
+	for {
+		select {
+		case client := <-began:
+			if !receiving {
+				timeout, receiving = nil, true
+				go s.reportMissingMonitor(ctx, client)
+			}
+		case stream := <-ended:
+			if streams = append(streams, stream); len(streams) == s.sensors && timeout == nil {
+				timeout = time.After(s.lost)
+			}
+		case <-interrupted:
+			timeout, interrupted = time.After(s.grace), nil
+			if receiving {
+				s.out.say("client", "is stopping, and will take up to %v to deliver its alerts", s.grace)
+			} else {
+				giveUp(context.Cause(ctx))
+			}
+		case <-timeout:
+			giveUp(context.DeadlineExceeded)
+		case err := <-result:
+			if err != nil && receiving {
+				s.out.say("client", "has given up waiting for a monitor, so some alerts may be lost")
+			}
+			return streams, err
+		}
+	}
+}
+
+// observer returns an observer that shows each stream, and reports when it begins and how it has ended.
+func (s supervisor) observer(ctx context.Context, began chan<- *casty.System, ended chan<- *summary) observer {
+	return func(client *casty.System, sensor SensorRef) (context.Context, func(SensorReading), func(error)) {
+		began <- client
+		s.out.say("client", "is receiving from %v", sensor)
+		stream := &summary{sensor: sensor}
+		silence := time.AfterFunc(silent, func() {
+			s.out.say("client", "has had no reading from %s for %v", stream.kind(), silent)
+		})
+		handle := func(reading SensorReading) {
+			silence.Stop()
+			s.show(reading)
+			stream.add(reading)
+			pause(ctx, s.slow)
+			silence.Reset(silent)
+		}
+		done := func(err error) {
+			silence.Stop()
+			if stream.err = err; err != nil && ctx.Err() == nil {
+				s.out.say("client", "%s ended: %v", stream.kind(), errors.Unwrap(err))
+			}
+			ended <- stream
+		}
+		return ctx, handle, done
+	}
+}
+
+// reportMissingMonitor says when no monitor is listed. It returns when the client is closed.
+func (s supervisor) reportMissingMonitor(ctx context.Context, client *casty.System) {
+	for monitors := range casty.Listings(ctx, client, MonitorKey) {
+		if len(monitors.Instances) == 0 {
+			s.out.say("client", "cannot find a monitor: start one node with -alert-monitor")
+		}
+	}
+}
