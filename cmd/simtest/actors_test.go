@@ -1,14 +1,11 @@
 package simtest_test
 
-// Corner cases of actors: names, addresses, watching and settings.
+// Corner cases of actors: names, addresses and settings.
 
 import (
-	"context"
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"casty"
 	"casty/cmd/simtest"
@@ -64,22 +61,6 @@ func TestParseAddress(t *testing.T) {
 			simtest.WantEqual(t, address.URI(), c.uri)
 		})
 	}
-}
-
-func TestCancelledWatchSendsNothing(t *testing.T) {
-	simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
-		ref := simtest.Spawn(t, left, "echo", simtest.Echo[int])
-		simtest.WantEcho(t, right, ref, 1)
-		ctx, cancel := context.WithCancel(t.Context())
-		cancelled := ref.Watch(ctx, right)
-		cancel()
-		synctest.Wait()
-		gone := ref.Watch(t.Context(), right)
-		casty.Stop(left, ref)
-		simtest.Takes(t, 0, 2*time.Second, func() { simtest.WantError(t, <-gone, casty.ErrStopped) })
-		synctest.Wait()
-		simtest.WantEqual(t, len(cancelled), 0, "errors from a cancelled watch")
-	})
 }
 
 // NewSystem and Window cannot return an error, so they replace a value that makes no sense.

@@ -136,27 +136,21 @@ func TestLoopLeavesTheStreamOpen(t *testing.T) {
 	}
 }
 
-// A KeepOpen loop is interrupted during the last element. It gets the error given to Fail, or the next loop does.
+// A KeepOpen loop is interrupted during the last element. The next loop gets the error given to Fail.
 func TestKeepOpenKeepsTheError(t *testing.T) {
-	for range 20 { // the loop's select chooses at random
-		simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
-			sink, producer := simtest.NewSink[int](t, left, 1)
-			simtest.Put(t, sink, 0)
-			go sink.Fail(t.Context(), errors.New("no more"))
-			ctx, cancel := context.WithCancel(t.Context())
-			defer cancel()
-			source := simtest.NewSource(t, right, "first", producer, casty.KeepOpen())
-			var err error
-			for _, err = range source.All(ctx) {
-				synctest.Wait() // until the end has arrived
-				cancel()
-			}
-			if errors.Is(err, context.Canceled) {
-				_, err = simtest.Consume(t, right, producer)
-			}
-			simtest.WantError(t, err, nil, "no more")
-		})
-	}
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, producer := simtest.NewSink[int](t, left, 1)
+		simtest.Put(t, sink, 0)
+		go sink.Fail(t.Context(), errors.New("no more"))
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		for range simtest.NewSource(t, right, "first", producer, casty.KeepOpen()).All(ctx) {
+			synctest.Wait() // until the end has arrived
+			cancel()
+		}
+		_, err := simtest.Consume(t, right, producer)
+		simtest.WantError(t, err, nil, "no more")
+	})
 }
 
 // When a consumer stops, elements may still wait for its loop. With KeepOpen, the loop gets them only if no other

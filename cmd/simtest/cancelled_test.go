@@ -1,0 +1,132 @@
+package simtest_test
+
+// What has been cancelled does not happen, although select chooses at random among the cases that are ready. Each test
+// makes two cases ready, and is repeated so that it cannot pass by luck.
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+
+	"casty"
+	"casty/cmd/simtest"
+)
+
+// repeatedly runs a test 30 times, each in a new world.
+func repeatedly(t *testing.T, test func(t *testing.T, w *simtest.World)) {
+	for range 30 {
+		simtest.Simulate(t, test)
+	}
+}
+
+// holdAt makes the actors of the next system wait when they send a message of type M, until release is called.
+func holdAt[M any](w *simtest.World) (release func()) {
+	released := make(chan struct{})
+	w.Config.Logger = slog.New(simtest.Tap(func(_ string, _, _ casty.Address, message any) {
+		if _, ok := message.(M); ok {
+			<-released
+		}
+	}))
+	return func() { close(released) }
+}
+
+func TestMessagesEndsAtStop(t *testing.T) {
+	repeatedly(t, func(t *testing.T, w *simtest.World) {
+		system, handled := w.Node(t, "a"), 0
+		ref := simtest.Spawn(t, system, "worker", func(self *casty.Actor[int]) {
+			for range self.Messages() {
+				handled++
+				<-self.Done()
+			}
+		})
+		ref.Tell(system, 1)
+		ref.Tell(system, 2)
+		synctest.Wait()
+		casty.Stop(system, ref)
+		synctest.Wait()
+		simtest.WantEqual(t, handled, 1, "messages")
+		simtest.WantEqual(t, system.DeadLetters(), 1, "dead letters")
+	})
+}
+
+// The producer is busy sending while it is stopped, so it finds the end of its input at the same time.
+func TestStoppedStreamDoesNotLookComplete(t *testing.T) {
+	repeatedly(t, func(t *testing.T, w *simtest.World) {
+		release := holdAt[casty.StreamElement[int]](w)
+		system := w.Node(t, "a")
+		sink, r := simtest.NewStream(t, system, system, 1)
+		simtest.Put(t, sink, 0)
+		synctest.Wait()
+		casty.Stop(system, r.Producer)
+		completed := simtest.PutAll(t, sink, 0)
+		synctest.Wait()
+		release()
+		r.Gets(0)
+		r.Ends(casty.ErrStopped)
+		simtest.WantError(t, <-completed, casty.ErrStopped)
+	})
+}
+
+// Complete does not wait if its context is cancelled, but it ends the stream, and a later Stop does not undo that.
+func TestCompleteBeforeStopEndsTheStream(t *testing.T) {
+	repeatedly(t, func(t *testing.T, w *simtest.World) {
+		system := w.Node(t, "a")
+		sink, r := simtest.NewStream(t, system, system, 1)
+		r.Gets(simtest.Put(t, sink, 0)...)
+		synctest.Wait()
+		sink.Complete(simtest.Within(t, 0))
+		casty.Stop(system, r.Producer)
+		r.Ends(nil)
+	})
+}
+
+// The consumer is busy sending while it is stopped, and an element is in its mailbox.
+func TestStoppedConsumerTakesNoMore(t *testing.T) {
+	repeatedly(t, func(t *testing.T, w *simtest.World) {
+		release := holdAt[casty.StreamDemand[int]](w)
+		system := w.Node(t, "a")
+		_, r := simtest.NewStream(t, system, system, 1)
+		synctest.Wait()
+		r.Consumer.Tell(system, casty.StreamElement[int]{Elements: []int{7}})
+		casty.Stop(system, r.Consumer)
+		release()
+		r.Ends(casty.ErrStopped)
+	})
+}
+
+// The end of the stream has arrived when the loop's context is cancelled.
+func TestCancelledLoopEndsWithItsCause(t *testing.T) {
+	repeatedly(t, func(t *testing.T, w *simtest.World) {
+		system := w.Node(t, "a")
+		sink, producer := simtest.NewSink[int](t, system, 1)
+		source := simtest.NewSource(t, system, "consumer", producer)
+		simtest.NoError(t, <-simtest.PutAll(t, sink, 1))
+		ctx, cancel := context.WithCancelCause(t.Context())
+		defer cancel(nil)
+		var err error
+		for _, err = range source.All(ctx) {
+			cancel(errors.New("enough"))
+		}
+		simtest.WantError(t, err, nil, "enough")
+	})
+}
+
+func TestCancelledWatchSendsNothing(t *testing.T) {
+	repeatedly(t, func(t *testing.T, w *simtest.World) {
+		left, right := w.TwoNodes(t)
+		ref := simtest.Spawn(t, left, "idle", simtest.Idle[int])
+		ctx, cancel := context.WithCancel(t.Context())
+		watches := []<-chan error{ref.Watch(ctx, left), ref.Watch(ctx, right)}
+		cancel()
+		casty.Stop(left, ref)
+		simtest.WantError(t, <-ref.Watch(t.Context(), right), casty.ErrStopped)
+		w.Close(t, right)
+		watches = append(watches, ref.Watch(ctx, left), ref.Watch(ctx, right))
+		synctest.Wait()
+		for n, watch := range watches {
+			simtest.WantEqual(t, len(watch), 0, "errors from watch ", n)
+		}
+	})
+}
