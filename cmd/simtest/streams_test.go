@@ -5,6 +5,7 @@ package simtest_test
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"net"
 	"runtime"
@@ -273,5 +274,39 @@ func TestUnwrapReachesTheCause(t *testing.T) {
 			err = errors.Unwrap(err)
 		}
 		simtest.WantEqual(t, err, context.DeadlineExceeded)
+	})
+}
+
+// Whatever error the network gives, a lost peer is not taken for a clean end, or for the end of the caller's context.
+func TestBrokenStreamDoesNotLookLikeANormalEnd(t *testing.T) {
+	for _, reason := range []error{io.EOF, net.ErrClosed, context.Canceled, context.DeadlineExceeded} {
+		simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+			w.Block(simnet.Route{}, &net.OpError{Op: "dial", Err: reason})
+			system := w.Node(t, "a")
+			producer := simtest.ParseRef[casty.StreamProducerMsg[int]](t, "casty://casty@nowhere:1/producer")
+			_, ofLoop := simtest.Consume(t, system, producer)
+			_, ofAsk := simtest.Ask(t.Context(), system, simtest.ParseRef[simtest.Question[int]](t, producer.String()), 1)
+			for _, err := range []error{ofLoop, ofAsk} {
+				simtest.WantError(t, err, casty.ErrUnreachable, reason.Error())
+				simtest.WantEqual(t, errors.Is(err, reason), false, "for whether this matches its reason: ", err)
+				simtest.WantEqual(t, errors.As(err, new(*net.OpError)), true, "errors.As finds the error of the dial")
+			}
+		})
+	}
+}
+
+// A truncated cannot be decoded, and says so with io.EOF, as the functions of encoding/binary do.
+type truncated struct{}
+
+func (truncated) GobEncode() ([]byte, error) { return []byte{0}, nil }
+func (*truncated) GobDecode([]byte) error    { return io.EOF }
+
+func TestBadElementDoesNotLookLikeANormalEnd(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, producer := simtest.NewSink[truncated](t, left, 1)
+		simtest.Put(t, sink, truncated{})
+		_, err := simtest.Consume(t, right, producer)
+		simtest.WantError(t, err, casty.ErrUnsendable, "EOF")
+		simtest.WantEqual(t, errors.Is(err, io.EOF), false, "for whether this is io.EOF: ", err)
 	})
 }
