@@ -176,6 +176,32 @@ func TestAskWaitsForAFewBatches(t *testing.T) {
 	})
 }
 
+// Eight goroutines upload by Ask, and each waits for its reply. The streams keep a fifth of the connection.
+func TestAsksLeaveRoomForStreams(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		node, client := slowPair(t, w, 4*mib)
+		type upload = simtest.Question[[]byte]
+		server := simtest.Spawn(t, client, "server", func(self *casty.Actor[upload]) {
+			for u := range self.Messages() {
+				u.ReplyTo.Tell(self, nil)
+			}
+		})
+		l := &load{t: t, from: node, to: client}
+		l.add(4, 16*kib)
+		for range 8 {
+			go func() {
+				for data := make([]byte, 512*kib); t.Context().Err() == nil; {
+					simtest.Ask(t.Context(), node, server, data)
+				}
+			}()
+		}
+		time.Sleep(2 * time.Second)
+		l.restart()
+		time.Sleep(10 * time.Second)
+		simtest.WantEqual(t, l.total() > 40*mib/5, true, "the streams have a fifth, with ", l.total(), " bytes")
+	})
+}
+
 // Streams that are stopped while they wait for their turn do not hold up those behind them.
 func TestStoppedStreamLeavesTheLine(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
