@@ -6,6 +6,7 @@ import (
 	"context"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -160,4 +161,31 @@ func TestNoRedialDuringClose(t *testing.T) {
 		right.Close()
 		simtest.WantEqual(t, dials.Load(), 2, "dials")
 	})
+}
+
+// Close warns of a peer that may not have got its messages. It does not warn of one that has, or that was sent none.
+func TestCloseWarnsIfItGivesUp(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		fault func(w *simtest.World)
+		warns bool
+	}{
+		{"a slow connection", func(w *simtest.World) { w.Set(simnet.Conditions{Rate: 10 * kib, Segment: kib}) }, true},
+		{"a silent peer", func(w *simtest.World) { w.Lose(simnet.Route{}) }, true},
+		{"only a silent seed", func(*simtest.World) {}, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+				w.Block(simnet.Route{To: "dead"}, simnet.ErrNoAnswer)
+				ref := simtest.Spawn(t, w.Node(t, "left"), "idle", simtest.Idle[[]byte])
+				right := w.Node(t, "right", "left:1", "dead:1")
+				time.Sleep(3500 * time.Millisecond) // between two dials to the seed, so that Close begins another
+				c.fault(w)
+				ref.Tell(right, make([]byte, 50*kib))
+				w.Close(t, right)
+				simtest.WantEqual(t, strings.Contains(w.Log.String(), `may be lost" peer=left:1`), c.warns, w.Log)
+				simtest.WantEqual(t, strings.Contains(w.Log.String(), "peer=dead:1"), false, w.Log)
+			})
+		})
+	}
 }
