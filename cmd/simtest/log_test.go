@@ -53,6 +53,17 @@ func TestLogSaysWhatIsWrong(t *testing.T) {
 	}
 }
 
+// A text handler prints only the fields of a message, and StreamClosed has none.
+func TestDebugLogNamesEachMessage(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.Config.Logger = slog.New(slog.NewTextHandler(w.Log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		left, right := w.TwoNodes(t)
+		simtest.WantStream(t, left, right, 1)
+		synctest.Wait()
+		simtest.WantEqual(t, strings.Count(w.Log.String(), "type=casty.StreamClosed[int] message={}"), 2, "told and delivered")
+	})
+}
+
 // A health check connects, and hangs up or says nothing. That is not logged, but a stranger who speaks is.
 func TestHealthCheckIsNotLogged(t *testing.T) {
 	for _, name := range []string{"without TLS", "with TLS"} {
