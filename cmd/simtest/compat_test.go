@@ -15,9 +15,9 @@ import (
 	"casty"
 )
 
-// Programs that were written for earlier versions must still compile and work. This one uses the functions, options
-// and errors of commits 9c931df and 45e4feb, as they were.
-func TestEarlierPrograms(t *testing.T) {
+// Programs that were written for earlier versions must still compile and work. Each of these tests uses a part of the
+// API as it was first released.
+func TestProgramWithActorsServicesAndStreams(t *testing.T) {
 	type job struct {
 		ID      int
 		ReplyTo casty.ActorRef[string]
@@ -109,8 +109,7 @@ func TestEarlierPrograms(t *testing.T) {
 		casty.StreamCompleted[int]{Seq: 1}, casty.StreamFailed[int]{Seq: 1, Reason: ""}, casty.StreamClosed[int]{}, casty.StreamRefused[int]{Reason: ""}}
 }
 
-// This program uses what commit 4fc5585 offered in addition, and relies on how its loops end.
-func TestProgramOf4fc5585(t *testing.T) {
+func TestProgramWithAckLateAndRefsAsText(t *testing.T) {
 	ctx, system := t.Context(), casty.NewSystem(casty.Config{})
 	defer system.Close()
 	producer := must(casty.Spawn(system, "producer", casty.StreamProducer[int](8)))
@@ -129,8 +128,7 @@ func TestProgramOf4fc5585(t *testing.T) {
 	var _ casty.StreamConsumerMsg[int] = casty.Subscribed[int]{Seq: 0, Fields: []string{}}
 }
 
-// This program uses what commit 3355d21 offered in addition: KeepOpen and Batches.
-func TestProgramOf3355d21(t *testing.T) {
+func TestProgramWithKeepOpenAndBatches(t *testing.T) {
 	ctx, system := t.Context(), casty.NewSystem(casty.Config{})
 	defer system.Close()
 	producer := must(casty.Spawn(system, "producer", casty.StreamProducer[int](8)))
