@@ -63,6 +63,16 @@ func TestParseAddress(t *testing.T) {
 	}
 }
 
+// A MaxMessage below the minimum is raised, so it matches a peer that has the minimum.
+func TestSmallMaxMessageIsRaised(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.Config.MaxMessage = 8 * kib
+		echo := simtest.Spawn(t, w.Node(t, "left"), "echo", simtest.Echo[string])
+		w.Config.MaxMessage = 100
+		simtest.WantEcho(t, w.Client(t, "right", "left:1"), echo, strings.Repeat("x", 7*kib))
+	})
+}
+
 // NewSystem and Window cannot return an error, so they replace a value that makes no sense.
 func TestBadSettingsAreReplaced(t *testing.T) {
 	simtest.InBubble(t, func(t *testing.T) {

@@ -115,4 +115,4 @@ func step5() (string, bool) {
 	return result + "The closed node is unlisted.", got == alphabet && cuts > 0
 }
 
-// In the package: [Register], [Lookup], [receptionist.run], [receptionist.receive] and [receptionist.countSilence].
+// In the package: [Register], [Lookup], [receptionist.run], [receptionist.receive] and [receptionist.checkContacts].
