@@ -99,6 +99,15 @@ func TestRestrictedAuthority(t *testing.T) {
 	}
 }
 
+func TestSpacesInNames(t *testing.T) {
+	dir := t.TempDir()
+	status, output := certify(t, dir, " a, b ,c d ")
+	files, _ := fs.Glob(os.DirFS(dir), "?.pem")
+	if status != 0 || strings.Join(files, " ") != "a.pem b.pem c.pem d.pem" {
+		t.Errorf("exit status %d, and the files %q: %s", status, files, output)
+	}
+}
+
 // If the key cannot be written, the certificate is of no use.
 func TestNoCertificateWithoutKey(t *testing.T) {
 	dir := certified(t)

@@ -6,28 +6,30 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"casty"
-	"casty/cmd/simnet"
 )
 
 // everything runs three nodes and the client. Each has a casty.System of its own.
 func (p *program) everything(ctx context.Context, args []string) error {
 	client := supervisor{sensors: len(sensors), start: time.Minute, lost: 30 * time.Second,
 		grace: 2 * time.Second, show: p.showReading, out: p.out}
-	var cutter simnet.Cutter
-	p.flags.DurationVar(&cutter.After, "cut", 0, "cut every connection when it has lasted for this `time`")
+	var cutter cutter
+	p.flags.DurationVar(&cutter.After, "cut", 0, "cut every connection when it has lasted for this `time`; without TLS, also\n"+
+		"cut the one that carries the third reading of temp, so that it is lost")
 	p.sensorFlags(100 * time.Millisecond)
 	p.clientFlags(&client)
 	p.systemFlags()
 	if err := p.parse(args, `Runs three nodes and the client in one process. They talk over TCP.
 
-Without any flag, it shows back pressure: the client is busy for a moment, its
-window is 2 readings, and each sensor buffers 2 instead of 16. With any flag,
-the client is never busy, and the defaults below apply.
+Without flags, or with only -trace, it shows back pressure: the client is busy
+for a moment, its window is 2 readings, and each sensor buffers 2 instead of 16.
+With any other flag, the client is never busy, and the defaults below apply.
 
 To run only one part, put its name first:
 
@@ -49,11 +51,13 @@ To run only one part, put its name first:
 	if err != nil {
 		return err
 	}
-	system.Dial = cutter.Dial
+	if cutter.After > 0 {
+		system.Dial = cutter.dial
+	}
 
 	ctx, fail := context.WithCancelCause(ctx) // the first failure ends everything
 	defer fail(nil)
-	if p.flags.NFlag() == 0 {
+	if flags := p.flags.NFlag(); flags == 0 || flags == 1 && p.trace {
 		p.showBackPressure(ctx, &client)
 	}
 	nodesCtx, stopNodes := context.WithCancel(context.WithoutCancel(ctx))
@@ -78,8 +82,10 @@ To run only one part, put its name first:
 	}
 	stopNodes() // not earlier, as an interrupted client still needs the monitor
 	nodes.Wait()
-	if cutter.After > 0 {
-		p.out.print(fmt.Sprintf("%d connections were cut", cutter.Cuts()))
+	if cuts := cutter.Cuts() + cutter.aimed.Load(); cuts == 1 {
+		p.out.print("1 connection was cut")
+	} else if cutter.After > 0 {
+		p.out.print(fmt.Sprintf("%d connections were cut", cuts))
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -115,13 +121,24 @@ is left in the cluster, and it has the last alert.`); err != nil {
 	cfg.system.Address = *address
 	if *bind != "" {
 		if cfg.system.Listener, err = net.Listen("tcp", *bind); err != nil {
-			return err
+			return startError(err)
 		}
 	}
 	if *monitor {
 		cfg.monitor = p.showAlert
 	}
-	return cmp.Or(runNode(ctx, cfg), context.Cause(ctx))
+	if err = runNode(ctx, cfg); err != nil && !p.started.Load() {
+		return startError(err)
+	}
+	return cmp.Or(err, context.Cause(ctx))
+}
+
+// startError classifies the reason why a node cannot start. Unless its port is taken, an address is wrong.
+func startError(err error) error {
+	if errors.Is(err, syscall.EADDRINUSE) {
+		return err
+	}
+	return usageError{err}
 }
 
 // nodeConfig returns the settings of a node that says what it is doing.
@@ -130,6 +147,7 @@ func (p *program) nodeConfig(ctx context.Context, system casty.Config, nodes int
 	var self string
 	cfg.started = func(address string) {
 		self = address
+		p.started.Store(true)
 		p.out.say("node", "%s is waiting for a cluster of %s", self, count(nodes, "node"))
 	}
 	cfg.readings = func(put func(SensorReading) bool) {
@@ -157,6 +175,9 @@ client receives the rest of the readings.`); err != nil {
 	if cfg.system, err = p.system(*seeds); err != nil {
 		return err
 	}
+	if len(cfg.system.Seeds) == 0 {
+		return usageError{errors.New("-seeds: a client needs at least one")}
+	}
 	cfg.start, cfg.lost = cmp.Or(*patience, forever), cmp.Or(*patience, 30*time.Second)
 	streams, err := cfg.run(ctx)
 	if streams == nil {
@@ -179,7 +200,7 @@ func (p *program) certificates(args []string) error {
 The first time, it also creates the authority that signs them.`); err != nil {
 		return err
 	}
-	return writeCertificates(*dir, strings.Split(*names, ","), p.out)
+	return writeCertificates(*dir, regexp.MustCompile(`\s*,\s*|\s+`).Split(strings.TrimSpace(*names), -1), p.out)
 }
 
 func (p *program) showReading(reading SensorReading) {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -32,6 +33,7 @@ type program struct {
 	buffer  int           // how many readings a sensor's sink holds
 	longPut time.Duration // a Put that waits for this long is reported
 
+	started atomic.Bool  // a node has started
 	pushed  atomic.Int64 // the readings that the sensors have put into streams
 	waiting atomic.Int64 // the sensors that are waiting in a long Put
 	alerts  atomic.Int64 // the alerts that the monitor has received
@@ -95,7 +97,8 @@ func (p *program) systemFlags() {
 func (p *program) system(seeds string) (cfg casty.Config, err error) {
 	cfg.Name = "pipeline"
 	for seed := range strings.FieldsFuncSeq(seeds, func(r rune) bool { return r == ',' || r == ' ' }) {
-		if _, port, err := net.SplitHostPort(seed); err != nil || port == "0" {
+		host, port, _ := net.SplitHostPort(seed)
+		if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || host == "" || strings.ContainsAny(host, "/@#") {
 			return cfg, usageError{fmt.Errorf("-seeds %q: want host:port, or several separated by commas", seeds)}
 		}
 		cfg.Seeds = append(cfg.Seeds, seed)
@@ -103,7 +106,7 @@ func (p *program) system(seeds string) (cfg casty.Config, err error) {
 	if cfg.TLS, err = p.tls.config(); err != nil {
 		return cfg, usageError{err}
 	}
-	var handler slog.Handler = slog.NewTextHandler(p.stderr, &slog.HandlerOptions{Level: slog.LevelWarn})
+	var handler slog.Handler = slog.NewTextHandler(p.stderr, nil) // at level Info, a node says why it refuses a peer
 	if p.trace {
 		handler = &trace{Handler: handler, out: p.out, single: p.single, sent: map[casty.Address][]streamMsg{}}
 	}

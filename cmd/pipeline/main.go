@@ -7,7 +7,7 @@
 //	node  sensor-pressure  ──readings──▶
 //
 // The example is in messages.go, node.go, client.go and monitor.go, which are best read in that order.
-// You can skip the other files, which deal with flags, interruptions, certificates and output.
+// You can skip the other files, which deal with flags, interruptions, faults, certificates and output.
 //
 // This command runs the nodes and the client in one process, where they talk over TCP:
 //
@@ -16,15 +16,18 @@
 // It shows back pressure. For a moment the client is busy and asks for no more readings, so the sensors'
 // buffers fill up and their calls of Put wait. When the client is ready again, everything goes on.
 //
-// With any flag, the client does not take that break, and the buffers are larger. The -trace flag draws
-// every message of the streams:
+// The -trace flag draws every message of the streams, and grep picks out a single one. While the client
+// is busy, no StreamDemand raises the Demand, so no element is sent:
 //
-//	go run ./cmd/pipeline -trace
+//	go run ./cmd/pipeline -trace | grep temp
 //
-// The next command cuts every connection after 400 ms. A lost message ends in ✗, and ×8 means that
-// eight were lost in a row. Every reading still arrives:
+// With any other flag, the client does not take that break, and the buffers are larger.
 //
-//	go run ./cmd/pipeline -trace -cut 400ms -interval 20ms -readings 60
+// The -cut flag cuts the connection that carries the third reading of temp, and every connection that has
+// lasted for the given time. The lost element ends in ✗. The next message shows the client the gap, so it
+// sends a Subscribe from that position, and every reading still arrives:
+//
+//	go run ./cmd/pipeline -trace -cut 400ms -readings 5 | grep temp
 //
 // Here the sensors run as fast as they can, while the client is slow and has room for only four readings
 // from each, so the sensors spend most of their time waiting in Put:
@@ -66,7 +69,7 @@
 //
 // With TLS, only processes that have a certificate can connect. The first command creates two
 // certificates, and the authority that signs them. The node refuses the first client, which has none,
-// and accepts the second:
+// and says why. It accepts the second:
 //
 //	go run ./cmd/pipeline certificates
 //	go run ./cmd/pipeline node -nodes 1 -alert-monitor -tls-ca certs/ca.pem -tls-cert certs/127.0.0.1.pem -tls-key certs/127.0.0.1-key.pem &

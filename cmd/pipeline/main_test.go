@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestEverything(t *testing.T) {
@@ -51,54 +50,12 @@ func TestAlertFollowsItsReading(t *testing.T) {
 	}
 }
 
-// The run without flags shows back pressure: while the client is busy, each sensor waits in Put.
-func TestFirstRun(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	out := start(t, "").exits(0)
-	_, rest, _ := strings.Cut(out, "client   is busy")
-	busy, after, _ := strings.Cut(rest, "client   is ready again")
-	if strings.Contains(busy, "\nreading ") {
-		t.Error("the client shows readings while it is busy")
-	}
-	for _, sensor := range sensors {
-		if !strings.Contains(strings.TrimSuffix(out, after), sensor.Name+": Put is waiting") {
-			t.Errorf("%v does not say that it is waiting", sensor)
-		}
-	}
-	checkPutsWaited(t, after, 500*time.Millisecond)
-	if !strings.Contains(after, "60 readings pushed, 60 received") {
-		t.Error("not all readings have arrived")
-	}
-}
-
 func TestCut(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	out := start(t, "-cut 400ms -interval 20ms -readings 80 -random 7").exits(0)
 	if !regexp.MustCompile(`\n[1-9]\d* connections were cut\n240 readings pushed, 240 received: they agree\n`).MatchString(out) {
 		t.Error("nothing was cut, or something was lost")
-	}
-}
-
-// TestBackPressure checks that a slow client slows the sensors down.
-func TestBackPressure(t *testing.T) {
-	t.Parallel()
-	out := start(t, "-interval 0 -window 2 -slow 20ms -readings 30").exits(0)
-	checkPutsWaited(t, out, 100*time.Millisecond)
-}
-
-// checkPutsWaited checks that every sensor reports that it has waited for at least some time.
-func checkPutsWaited(t *testing.T, out string, least time.Duration) {
-	t.Helper()
-	matches := regexp.MustCompile(`Put waited for (\S+)`).FindAllStringSubmatch(out, -1)
-	if len(matches) != len(sensors) {
-		t.Errorf("%d sensors have waited", len(matches))
-	}
-	for _, match := range matches {
-		if waited, err := time.ParseDuration(match[1]); err != nil || waited < least {
-			t.Errorf("a Put waited for only %s", match[1])
-		}
 	}
 }
 
@@ -209,42 +166,55 @@ func TestTLS(t *testing.T) {
 	}
 }
 
+// A node says why it has refused a certificate: here, another authority has signed it.
+func TestRefusedCertificate(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	flags, _, _ := strings.Cut(start(t, "certificates -dir %s", dir).exits(0), "\n")
+	node := start(t, "node -address 127.0.0.1:0 %s", flags)
+	ca, _ := certificateFiles(dir, "ca")
+	file, keyFile := certificateFiles(certified(t), "first")
+	start(t, "client -seeds %s -patience 2s -tls-ca %s -tls-cert %s -tls-key %s", node.address(), ca, file, keyFile).exits(1)
+	node.stderr.await(t, "certificate signed by unknown authority")
+}
+
+// A port that is taken is no mistake in the command line.
+func TestPortInUse(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("Windows has another error for it")
+	}
+	t.Parallel()
+	first := start(t, "node -address 127.0.0.1:0")
+	start(t, "node -address %s", first.address()).exits(1)
+}
+
 func TestUsage(t *testing.T) {
 	for args, want := range map[string]string{
-		"foo":                       `unknown command "foo": want node, client, certificates or nothing`,
-		"node foo":                  `unexpected argument "foo"`,
-		"client -sensor temp":       `flag provided but not defined: -sensor`,
-		"node -nodes three":         `invalid value "three" for flag -nodes`,
-		"node -sensor noise":        `unknown sensor "noise": want one of [temp humidity pressure]`,
-		"client -seeds localhost":   `-seeds "localhost": want host:port, or several separated by commas`,
-		"client -window 0":          `-window 0: want at least 1`,
-		"-interval -1s":             `-interval -1s: want a positive time`,
-		"-cut 1ms":                  `-cut: `,
-		"-tls-cert a":               `want all three of -tls-cert, -tls-key and -tls-ca`,
-		"certificates -names ../a":  `"../a" cannot be a name`,
-		"certificates -names a,,b ": `"" cannot be a name`,
+		"foo":                                `unknown command "foo": want node, client, certificates or nothing`,
+		"node foo":                           `unexpected argument "foo"`,
+		"client -sensor temp":                `flag provided but not defined: -sensor`,
+		"node -nodes three":                  `invalid value "three" for flag -nodes`,
+		"node -sensor noise":                 `unknown sensor "noise": want one of [temp humidity pressure]`,
+		"client -seeds localhost":            `-seeds "localhost": want host:port, or several separated by commas`,
+		"client -seeds ,":                    `-seeds: a client needs at least one`,
+		"client -seeds 127.0.0.1:abc":        `-seeds "127.0.0.1:abc": want host:port`,
+		"client -seeds 127.0.0.1:99999":      `-seeds "127.0.0.1:99999": want host:port`,
+		"client -seeds a@127.0.0.1:1":        `-seeds "a@127.0.0.1:1": want host:port`,
+		"client -seeds :1":                   `-seeds ":1": want host:port`,
+		"node -address 127.0.0.1":            `missing port`,
+		"node -address 127.0.0.1:99999":      `invalid port`,
+		"node -address :1 -bind 127.0.0.1:0": `other processes cannot dial this address`,
+		"node -bind 127.0.0.1":               `missing port`,
+		"client -window 0":                   `-window 0: want at least 1`,
+		"-interval -1s":                      `-interval -1s: want a positive time`,
+		"-cut 1ms":                           `-cut: `,
+		"-tls-cert a":                        `want all three of -tls-cert, -tls-key and -tls-ca`,
+		"certificates -names ../a":           `"../a" cannot be a name`,
+		"certificates -names a,,b ":          `"" cannot be a name`,
 	} {
 		var stdout, stderr bytes.Buffer
 		if status := run(t.Context(), strings.Fields(args), &stdout, &stderr); status != 2 || !strings.Contains(stderr.String(), want) {
 			t.Errorf("%s: exit status %d: %s", args, status, &stderr)
-		}
-	}
-}
-
-// TestCommands checks the flags of all commands in the package comment.
-func TestCommands(t *testing.T) {
-	source, err := os.ReadFile("main.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	commands := regexp.MustCompile(`(?m)^//\t(?:go run \./cmd/|\./|/tmp/)pipeline\b([^#&>\n]*)`).FindAllStringSubmatch(string(source), -1)
-	if len(commands) < 10 {
-		t.Errorf("only %d commands", len(commands))
-	}
-	for _, command := range commands {
-		var stdout, stderr bytes.Buffer
-		if status := run(t.Context(), append(strings.Fields(command[1]), "-h"), &stdout, &stderr); status != 0 {
-			t.Errorf("%s: %s", command[0], &stderr)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -21,7 +22,11 @@ func readKeyPair(file, keyFile string) (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	return tls.X509KeyPair(certificate, key)
+	pair, err := tls.X509KeyPair(certificate, key)
+	if err != nil && bytes.Contains(key, []byte("ENCRYPTED")) { // in the PEM block's type, or in a header
+		err = fmt.Errorf("the key in %s is encrypted: decrypt it first, for example with openssl pkey", keyFile)
+	}
+	return pair, err
 }
 
 // readPEM reads a PEM file, which Windows editors may have saved in UTF-16 or with a byte order mark.

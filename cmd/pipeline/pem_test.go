@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/pem"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -51,6 +52,22 @@ func TestJoinedFiles(t *testing.T) {
 			if n := len(pair.Certificate); n != 2 {
 				t.Errorf("%s, then %s: %d certificates, want 2: %v", firstName, secondName, n, err)
 			}
+		}
+	}
+}
+
+// An encrypted key is named as the cause, in either of the forms that OpenSSL writes.
+func TestEncryptedKey(t *testing.T) {
+	for _, block := range []pem.Block{
+		{Type: "ENCRYPTED PRIVATE KEY"},
+		{Type: "EC PRIVATE KEY", Headers: map[string]string{"Proc-Type": "4,ENCRYPTED"}},
+	} {
+		block.Bytes = []byte("cipher text")
+		file, keyFile := certificateFiles(certified(t), "first")
+		edit(t, keyFile, func(string) string { return string(pem.EncodeToMemory(&block)) })
+		_, err := tlsFiles{ca: file, cert: file, key: keyFile}.config()
+		if err == nil || !strings.Contains(err.Error(), keyFile+" is encrypted") {
+			t.Errorf("%s: %v", block.Type, err)
 		}
 	}
 }

@@ -6,6 +6,8 @@ package main
 
 import (
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -41,31 +43,58 @@ func TestCancel(t *testing.T) {
 	}
 }
 
-// TestBreakIt does what the package comment suggests.
+// TestBreakIt does what the package comment suggests, with free ports and faster readings.
 func TestBreakIt(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	nodes, seed := startNodes(t, "-interval 100ms -readings 1000000")
-	client := start(t, "client -seeds %s", seed)
-	client.stdout.await(t, "reading  pressure    3")
-	nodes[2].signal(syscall.SIGSTOP)
-	client.stdout.await(t, "client   has had no reading from pressure for 3s")
-	nodes[2].signal(syscall.SIGCONT)
-	received := numbers(client.stdout.String(), "reading", sensors[2])
-	client.stdout.await(t, fmt.Sprintf("reading  pressure %4d", len(received)+1))
+	run := func(part, more string) *process {
+		args, _ := documented(t, part)
+		return start(t, "%s %s", args, more) // the last value of a flag counts
+	}
+	temp := run("temp.log", "-interval 100ms -address 127.0.0.1:0")
+	seeds := "-seeds " + temp.address()
+	humidity := run("humidity.log", "-interval 100ms -address 127.0.0.1:0 "+seeds)
+	pressure := run("pressure.log", "-interval 100ms -address 127.0.0.1:0 "+seeds)
+	shown := func(client *process, sensor Sensor) []int { return numbers(client.stdout.String(), "reading", sensor) }
+	awaitReading := func(client *process, sensor Sensor, n int) {
+		client.stdout.await(t, fmt.Sprintf("reading  %-8s %4d", sensor, n))
+	}
 
-	second := start(t, "client -seeds %s", seed)
+	first := run("/tmp/pipeline client", seeds)
+	awaitReading(first, sensors[2], 3)
+	pressure.signal(syscall.SIGSTOP)
+	first.stdout.await(t, "client   has had no reading from pressure for 3s")
+	awaitReading(first, sensors[0], len(shown(first, sensors[0]))+1)
+	pressure.signal(syscall.SIGCONT)
+	awaitReading(first, sensors[2], len(shown(first, sensors[2]))+1)
+
+	first.signal(syscall.SIGINT)
+	first.exits(130)
+	for _, anomaly := range regexp.MustCompile(`reading  (.*!.*)`).FindAllStringSubmatch(first.stdout.String(), -1) {
+		temp.stdout.await(t, "alert    "+anomaly[1])
+	}
+	client := run("/tmp/pipeline client", seeds)
+	for _, sensor := range sensors {
+		before := shown(first, sensor)
+		awaitReading(client, sensor, len(before)+1)
+		if all := append(before, shown(client, sensor)...); !consecutive(all) {
+			t.Errorf("%v: the two clients have shown %v", sensor, all)
+		}
+	}
+
+	second := run("/tmp/pipeline client", seeds)
 	second.exits(1)
-	second.stdout.await(t, "pressure ended: already subscribed")
+	for _, sensor := range sensors {
+		second.stdout.await(t, sensor.Name+" ended: already subscribed")
+	}
 
-	humidity := nodes[1].address()
-	nodes[1].signal(syscall.SIGKILL)
-	<-nodes[1].exited
-	start(t, "node -address %s -sensor humidity -seeds %s", humidity, seed)
+	humidity.signal(syscall.SIGKILL)
+	<-humidity.exited
+	run("humidity.log", "-interval 100ms -address "+humidity.address()+" "+seeds)
 	client.stdout.await(t, "client   humidity ended: cannot resume")
+	awaitReading(client, sensors[0], slices.Max(shown(client, sensors[0]))+1)
 	client.signal(syscall.SIGINT)
 	client.exits(130)
 	client.stdout.await(t, "client   is leaving the rest to the next client")
-	again := start(t, "client -seeds %s", seed)
-	again.stdout.await(t, "reading  humidity    1")
+	awaitReading(run("/tmp/pipeline client", seeds), sensors[1], 1)
 }

@@ -29,26 +29,35 @@ func TestTrace(t *testing.T) {
 	}
 }
 
-func TestTraceOfLostMessages(t *testing.T) {
-	var out bytes.Buffer
-	log := slog.New(&trace{Handler: slog.DiscardHandler, out: &console{w: &out}, single: true, sent: map[casty.Address][]streamMsg{}})
-	producer, consumer := casty.Address{Name: "producer"}, casty.Address{Name: "consumer"}
-	message := func(event string, seq uint64) {
-		log.Debug(event, "from", producer, "to", consumer, "message", casty.StreamElement[Alert]{Seq: seq})
+// Nothing is cut here, but two equal messages are on their way at once.
+func TestTraceWithoutLoss(t *testing.T) {
+	t.Parallel()
+	if out := start(t, "-trace -interval 0 -readings 8 -window 2 -slow 50ms").exits(0); strings.Contains(out, "✗") {
+		t.Error("the trace draws a loss")
 	}
-	message("casty: told", 0)
-	message("casty: delivered", 0)
-	message("casty: told", 1) // lost
-	message("casty: told", 2) // lost
-	message("casty: told", 1)
-	message("casty: delivered", 1)
-	message("casty: told", 2) // may still arrive
-	got := regexp.MustCompile(`[ ─]+`).ReplaceAllString(out.String(), " ")
-	want := ` producer │ StreamElement{Seq: 0, elements: 0} ▶ │ consumer
- producer │ StreamElement{Seq: 2, elements: 0} ×2 ✗ │ consumer
- producer │ StreamElement{Seq: 1, elements: 0} ▶ │ consumer
-`
-	if strings.TrimSpace(got) != strings.TrimSpace(want) {
-		t.Errorf("got\n%s", got)
+}
+
+// In the events, an element's number alone means that it is sent, and with ▶ that it arrives.
+func TestTraceOfLostMessages(t *testing.T) {
+	for events, want := range map[string]string{
+		"0 0▶ 1 2 3 3▶ 1 1▶ 2": "0▶ 1✗ 2✗ 3▶ 1▶",
+		"0 0 0▶ 0▶":            "0▶ 0▶",
+		"0 1 0 0▶ 1▶ 0▶":       "0▶ 1▶ 0▶",
+		"0 0 0▶ 1 1▶":          "0▶ 0✗ 1▶",
+	} {
+		var out bytes.Buffer
+		log := slog.New(&trace{Handler: slog.DiscardHandler, out: &console{w: &out}, single: true, sent: map[casty.Address][]streamMsg{}})
+		for _, event := range strings.Fields(events) {
+			what := "casty: told"
+			if strings.HasSuffix(event, "▶") {
+				what = "casty: delivered"
+			}
+			log.Debug(what, "from", casty.Address{Name: "producer"}, "to", casty.Address{Name: "consumer"},
+				"message", casty.StreamElement[Alert]{Seq: uint64(event[0] - '0')})
+		}
+		got := regexp.MustCompile(`.*Seq: (\d).*([▶✗]).*\n`).ReplaceAllString(out.String(), "$1$2 ")
+		if strings.TrimSpace(got) != want {
+			t.Errorf("%s: got %s, want %s", events, got, want)
+		}
 	}
 }
