@@ -249,9 +249,34 @@ func TestInBrowser(t *testing.T) {
 				}
 			}
 			testLabels(t, b, s.Name, r.updates)
+			if i == 0 {
+				testLosses(t, b)
+			}
 		})
 	}
 	t.Run("buttons", func(t *testing.T) { testButtons(t, b) })
+}
+
+// fates is a function that shows some events, and returns the fates of their rows. A number alone
+// means that a StreamDemand is sent, and with ▶ that it arrives.
+const fates = `(events => {
+	rows = []; lastID = -1
+	events.split(' ').forEach((e, ID) => take({ ID, At: 0, What: e.endsWith('▶') ? 'delivered' : 'told',
+		Reader: 'reader-1', ToProducer: true, Type: 'StreamDemand', Message: { Demand: parseInt(e) } }))
+	return rows.map(r => r.fate).join(' ')
+})`
+
+// testLosses checks that a message is shown as lost only if a later one has overtaken it.
+func testLosses(t *testing.T, b *browser) {
+	for events, want := range map[string]string{
+		"1 2 2▶":      "lost delivered",
+		"1 2 1 1▶":    "delivered told told",
+		"1 1 1▶ 2 2▶": "delivered lost delivered",
+	} {
+		if got := b.value(fates + "(" + toJSON(events) + ")"); got != want {
+			t.Errorf("%s: got %v, want %s", events, got, want)
+		}
+	}
 }
 
 // cutLabels is a function that shows each of some updates, and returns the labels that were cut off.
