@@ -78,6 +78,7 @@ func TestCompleteBeforeStopEndsTheStream(t *testing.T) {
 		synctest.Wait()
 		sink.Complete(simtest.Within(t, 0))
 		casty.Stop(system, r.Producer)
+		sink.Complete(t.Context()) // a second call changes nothing
 		r.Ends(nil)
 	})
 }
@@ -123,10 +124,11 @@ func TestCancelledWatchSendsNothing(t *testing.T) {
 		casty.Stop(left, ref)
 		simtest.WantError(t, <-ref.Watch(t.Context(), right), casty.ErrStopped)
 		w.Close(t, right)
-		watches = append(watches, ref.Watch(ctx, left), ref.Watch(ctx, right))
+		watches = append(watches, ref.Watch(ctx, right))
 		synctest.Wait()
 		for n, watch := range watches {
 			simtest.WantEqual(t, len(watch), 0, "errors from watch ", n)
 		}
+		simtest.WantEqual(t, len(ref.Watch(ctx, left)), 1, "errors for a local actor that is gone already")
 	})
 }

@@ -176,25 +176,46 @@ func TestAskWaitsForAFewBatches(t *testing.T) {
 	})
 }
 
-// Eight goroutines upload by Ask, and each waits for its reply. The streams keep a fifth of the connection.
+// upload starts goroutines that send 512 KiB by Ask, again and again. The test fails if an Ask does.
+func (l *load) upload(goroutines int) {
+	t, data := l.t, make([]byte, 512*kib)
+	server := simtest.Spawn(t, l.to, "server", func(self *casty.Actor[simtest.Question[[]byte]]) {
+		for q := range self.Messages() {
+			q.ReplyTo.Tell(self, nil)
+		}
+	})
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	for range goroutines {
+		running.Go(func() {
+			var err error
+			for err == nil {
+				_, err = simtest.Ask(t.Context(), l.from, server, data)
+			}
+			if t.Context().Err() == nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// The Asks nearly fill the outbox. The streams' share does not take their room.
+func TestStreamsLeaveRoomForAsks(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		node, client := slowPair(t, w, 12*mib)
+		l := &load{t: t, from: node, to: client}
+		l.add(4, 16*kib)
+		l.upload(30)
+		time.Sleep(6 * time.Second)
+	})
+}
+
 func TestAsksLeaveRoomForStreams(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
 		node, client := slowPair(t, w, 4*mib)
-		type upload = simtest.Question[[]byte]
-		server := simtest.Spawn(t, client, "server", func(self *casty.Actor[upload]) {
-			for u := range self.Messages() {
-				u.ReplyTo.Tell(self, nil)
-			}
-		})
 		l := &load{t: t, from: node, to: client}
 		l.add(4, 16*kib)
-		for range 8 {
-			go func() {
-				for data := make([]byte, 512*kib); t.Context().Err() == nil; {
-					simtest.Ask(t.Context(), node, server, data)
-				}
-			}()
-		}
+		l.upload(8)
 		time.Sleep(2 * time.Second)
 		l.restart()
 		time.Sleep(10 * time.Second)
