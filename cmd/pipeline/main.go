@@ -16,8 +16,9 @@
 // It shows back pressure. For a moment the client is busy and asks for no more readings, so the sensors'
 // buffers fill up and their calls of Put wait. When the client is ready again, everything goes on.
 //
-// The -trace flag draws every message of the streams, and grep picks out a single one. While the client
-// is busy, no StreamDemand raises the Demand, so no element is sent:
+// The -trace flag draws every message of the streams, and grep picks out a single stream. While the client
+// is busy, its Demand stays the same, and the producer sends no element beyond it. A StreamElement without
+// elements is the producer's heartbeat:
 //
 //	go run ./cmd/pipeline -trace | grep temp
 //
