@@ -51,7 +51,7 @@ func excerptPattern(code string) *regexp.Regexp {
 	const leftOut = `(\s|//.*\n|if err != nil \{\s+return (nil, )*err\s+\})*`
 	var pattern strings.Builder
 	for line := range strings.Lines(code) {
-		if strings.HasPrefix(line, "// ...") {
+		if strings.HasPrefix(strings.TrimSpace(line), "// ...") {
 			pattern.WriteString(`(?s:.*)`)
 		} else {
 			pattern.WriteString(leftOut + regexp.QuoteMeta(strings.TrimLeft(line, "\t")))
@@ -82,12 +82,12 @@ func firstReading(t *testing.T) (above, below string) {
 	return above, below
 }
 
-// The dozen functions that an element passes exist, and belong to the first reading.
+// The functions that an element passes exist, and belong to the first reading.
 func TestREADMEPathOfAnElement(t *testing.T) {
 	_, path, _ := strings.Cut(readme(t), "You can follow one element")
 	path, _, _ = strings.Cut(path, "\n\n")
 	methods := regexp.MustCompile("`(\\w+)\\.(\\w+)`").FindAllStringSubmatch(path, -1)
-	simtest.WantEqual(t, len(methods), 12, "functions")
+	simtest.WantEqual(t, len(methods), 13, "functions")
 	source, _ := firstReading(t)
 	for _, m := range methods {
 		declaration := regexp.MustCompile(`\nfunc \(\w+ \*?` + m[1] + `(\[\w\])?\) ` + m[2] + `\(`)
@@ -97,20 +97,30 @@ func TestREADMEPathOfAnElement(t *testing.T) {
 	}
 }
 
-// The table of what to read gives the number of lines to within a tenth.
+// The README gives the number of lines to within a twentieth.
 func TestREADMESizes(t *testing.T) {
-	steps := read(t, "cmd/steps/main.go")
-	for n := 1; n <= 5; n++ {
-		steps += read(t, fmt.Sprintf("cmd/steps/step%d.go", n))
+	var steps string
+	for _, file := range must(os.ReadDir("../steps")) {
+		if name := file.Name(); strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go") {
+			steps += read(t, "cmd/steps/"+name)
+		}
 	}
 	above, below := firstReading(t)
-	texts := []string{steps, above, below, read(t, "casty_test.go")}
-	sizes := regexp.MustCompile(`\| ([\d,]+) \|`).FindAllStringSubmatch(readme(t), -1)
-	simtest.WantEqual(t, len(sizes), len(texts), "rows")
-	for row, text := range texts {
-		shown, lines := must(strconv.Atoi(strings.ReplaceAll(sizes[row][1], ",", ""))), strings.Count(text, "\n")
-		if lines < shown*9/10 || lines > shown*11/10 {
-			t.Errorf("row %d says %d lines, but there are %d", row+1, shown, lines)
+	texts := []string{steps, above + below, above}
+	sizes := regexp.MustCompile(`(\d[\d,]+) lines`).FindAllStringSubmatch(readme(t), -1)
+	simtest.WantEqual(t, len(sizes), len(texts), "sizes")
+	for n, text := range texts {
+		shown, lines := must(strconv.Atoi(strings.ReplaceAll(sizes[n][1], ",", ""))), strings.Count(text, "\n")
+		if lines < shown*19/20 || lines > shown*21/20 {
+			t.Errorf("the README says %s, but there are %d", sizes[n][0], lines)
+		}
+	}
+}
+
+func TestREADMEMapsEveryDirectory(t *testing.T) {
+	for _, dir := range must(os.ReadDir("..")) {
+		if !strings.Contains(readme(t), "\n| [`"+dir.Name()+"`]") {
+			t.Errorf("the map of cmd has no line for %s", dir.Name())
 		}
 	}
 }
