@@ -14,14 +14,14 @@ import (
 // TestBreakIt does the same for the section "Break it yourself".
 
 // documented returns the arguments of the first command in the package comment that contains a text, and
-// the word that its output is searched for with grep, if any.
+// the pattern that its output is searched for with grep, if any.
 func documented(t *testing.T, part string) (args, grep string) {
 	t.Helper()
 	source, err := os.ReadFile("main.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	commands := regexp.MustCompile(`(?m)^//\t(?:go run \./cmd/|\./|/tmp/)pipeline\b([^|&>\n]*)(?:\| grep (\w+))?.*\n`)
+	commands := regexp.MustCompile(`(?m)^//\t(?:go run \./cmd/|\./|/tmp/)pipeline\b([^|&>\n]*)(?:\| grep (?:-E )?'?([^'\s]+))?.*\n`)
 	for _, command := range commands.FindAllStringSubmatch(string(source), -1) {
 		if strings.Contains(command[0], part) {
 			return command[1], command[2]
@@ -36,7 +36,7 @@ func runDocumented(t *testing.T, part string) (out string) {
 	t.Helper()
 	args, grep := documented(t, part)
 	for line := range strings.Lines(start(t, "%s", args).exits(0)) {
-		if strings.Contains(line, grep) {
+		if regexp.MustCompile(grep).MatchString(line) {
 			out += line
 		}
 	}
@@ -69,10 +69,10 @@ func TestTraceShowsBackPressure(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	out := runDocumented(t, "-trace |")
-	if strings.Contains(out, "sensor-humidity") || strings.Contains(out, "✗") || !strings.Contains(out, "temp: Put is waiting") {
+	if strings.Contains(out, "sensor-humidity │") || strings.Contains(out, "✗") || !strings.Contains(out, "temp: Put is waiting") {
 		t.Error("there is another stream, or a loss, or no Put that waits")
 	}
-	busy, after, _ := strings.Cut(out, "reading  temp        6")
+	busy, after, _ := strings.Cut(out, "client   is ready again")
 	demand, sent := 0, 0
 	for _, m := range findNumbers(`StreamDemand\{Received: \d+, Demand: (\d+)`, busy) {
 		demand = max(demand, m[0])

@@ -17,12 +17,13 @@
 // buffers fill up and their calls of Put wait. When the client is ready again, everything goes on.
 //
 // The -trace flag draws every message of the streams, and grep picks out a single stream. While the client
-// is busy, its Demand stays the same, and the producer sends no element beyond it. A StreamElement without
-// elements is the producer's heartbeat:
+// is busy, its Demand stays the same, and the producer sends no element beyond it:
 //
-//	go run ./cmd/pipeline -trace | grep temp
+//	go run ./cmd/pipeline -trace | grep -E 'temp|^client'
 //
-// With any other flag, the client does not take that break, and the buffers are larger.
+// Positions count from 0, but readings from 1. The client uses KeepOpen, so Received counts only the readings
+// that it has finished with. A StreamElement with 0 elements is the producer's heartbeat, and StreamFinished
+// and StreamClosed agree on the end. With any other flag, the client is never busy, and the buffers are larger.
 //
 // The -cut flag cuts the connection that carries the third reading of temp, and every connection that has
 // lasted for the given time. The lost element ends in ✗. The next message shows the client the gap, so it

@@ -32,7 +32,7 @@ func runNode(ctx context.Context, cfg nodeConfig) error {
 		if err != nil {
 			return err
 		}
-		defer waitForLastAlert(ctx, node, monitor)
+		defer waitForLastAlert(ctx, node, monitor) // in lastalert.go
 	}
 	if err := casty.WaitForMembers(ctx, node, cfg.nodes); err != nil {
 		return err

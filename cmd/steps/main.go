@@ -25,11 +25,11 @@ var steps = []struct {
 		"The mailbox has overflowed. A producer must not send more than the consumer can take."},
 	{"The consumer demands letters by count. In a second run, a fifth of the messages are lost.", step2,
 		"Demand protects the mailbox. But nobody notices a loss, and each loss shrinks the window."},
-	{"Both ends use positions, and repeat them at every heartbeat. The network loses as much.", step3,
+	{"Both ends use positions, and repeat them at every heartbeat. A fifth of the messages are still lost.", step3,
 		"A position shows what is missing, and is safe to repeat."},
 	{"The producer and the consumer of step 3 talk over TCP.", step4,
 		"A broken connection is only a few more lost messages."},
-	{"The consumer knows only a seed node and a name. After the stream, the producer's node closes.", step5,
+	{"The consumer knows only one node and a service's name. After the stream, the producer's node closes.", step5,
 		"Discovery needs no new idea: whatever matters is repeated at every heartbeat."},
 }
 

@@ -16,7 +16,7 @@ const (
 	mailboxSize = 8
 )
 
-// A ref is the address of an actor: where its system is, and its name there.
+// A ref is the address of an actor: the host that it runs on, and its name there.
 type ref struct{ Host, Name string }
 
 type actor struct {

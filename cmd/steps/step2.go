@@ -5,7 +5,7 @@ package main
 // In step 1, the mailbox overflowed. Only the consumer knows how much it can take, so now it says so. It demands a few
 // letters, and then one more for each that is used. The producer sends nothing else. This is called back pressure.
 //
-// The rest of the program sees two channels, named from its own point of view: a sink to fill, and a source to read.
+// The rest of the program sees two channels: a sink to fill, and a source to read.
 //
 //	putAlphabet → sink → producer ══ messages ══ consumer → source → readSlowly
 
@@ -32,7 +32,7 @@ type request struct {
 // completed is the answer to a request when there are no more letters.
 type completed struct{}
 
-// messages yields an actor's messages as they arrive, until its system is closed.
+// messages is an iterator. It yields an actor's messages as they arrive, until its system is closed.
 func (a *actor) messages(yield func(any) bool) {
 	for {
 		select {

@@ -93,7 +93,7 @@ func consume(self *actor, producer ref, source chan<- rune) {
 		if mustSubscribe {
 			self.tell(producer, Subscribe{Consumer: self.ref, From: received})
 		} else {
-			self.tell(producer, StreamDemand{Received: received, Demand: received + window - len(ready)})
+			self.tell(producer, StreamDemand{Received: received, Demand: received + window - len(ready)}) // ready takes up room
 		}
 		var sourceIfReady chan<- rune
 		var next rune

@@ -7,7 +7,7 @@ package main
 //
 // A central registry would be a single point of failure. Instead, every node has a receptionist, an actor that tells
 // the others which services its node has. It repeats that at every heartbeat, so a lost announcement does no harm. A
-// node that stays silent is unlisted, although it may only be slow. In the package, it must also be disconnected.
+// node that stays silent is unlisted, although it may only be slow. The package also waits for its connection to end.
 
 import (
 	"encoding/gob"
