@@ -105,8 +105,8 @@ func (p *program) node(ctx context.Context, args []string) error {
 	p.sensorFlags(time.Second)
 	p.systemFlags()
 	if err := p.parse(args, `Runs a node, which offers the readings of a sensor as a stream. It exits when a
-client has received all of them. The node with the monitor stays until no sensor
-is left in the cluster, and it has the last alert.`); err != nil {
+client has received all of them. The node with the monitor stays until a client
+has finished, no sensor is left in the cluster, and it has the last alert.`); err != nil {
 		return err
 	}
 	sensor, err := sensorNamed(*kind)
@@ -178,7 +178,7 @@ client receives the rest of the readings.`); err != nil {
 	if len(cfg.system.Seeds) == 0 {
 		return usageError{errors.New("-seeds: a client needs at least one")}
 	}
-	cfg.start, cfg.lost = cmp.Or(*patience, forever), cmp.Or(*patience, 30*time.Second)
+	cfg.start, cfg.lost = cmp.Or(*patience, 365*24*time.Hour), cmp.Or(*patience, 30*time.Second)
 	streams, err := cfg.run(ctx)
 	if streams == nil {
 		return err

@@ -2,21 +2,35 @@ package main
 
 import (
 	"context"
-	"time"
+	"errors"
 
 	"casty"
 )
 
-// waitForLastAlert returns when the monitor has nothing more to do, or ctx is cancelled. Alerts come from
-// readings, so the monitor is needed for as long as any sensor is listed, however many clients come and
-// go. After that, it only finishes the streams that it has begun.
-func waitForLastAlert(ctx context.Context, node *casty.System, monitor casty.ActorRef[MonitorMsg]) {
+// runWithMonitor runs a sensor beside a monitor, and returns when the monitor has nothing more to do.
+//
+// That takes two things. A client must have completed its alerts, because until then a sensor that is not
+// listed may only be away. And no sensor may be listed, because other clients may have the other sensors.
+func runWithMonitor(ctx context.Context, node *casty.System, cfg nodeConfig) error {
+	unfinished, finish := context.WithCancel(ctx)
+	defer finish()
+	monitor, err := spawnMonitor(ctx, node, cfg.monitor, func(err error) {
+		if err == nil || errors.Is(err, casty.ErrAlreadySubscribed) { // then another monitor has the alerts
+			finish()
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if err = runSensor(ctx, node, cfg); err == nil { // a client that has cancelled may never complete
+		<-unfinished.Done()
+	}
 	for sensors := range casty.Listings(ctx, node, SensorKey) {
 		if len(sensors.Instances) == 0 {
 			break
 		}
 	}
-	pause(ctx, 2*time.Second) // if the ref of the last client was lost, the client repeats it within a second
 	casty.Stop(node, monitor)
 	<-monitor.Watch(context.Background(), node) // the monitor waits for its loops, which end with ctx
+	return err
 }

@@ -135,6 +135,38 @@ func TestMonitorWaitsForTheNextClient(t *testing.T) {
 	})
 }
 
+// The only sensor that is left is out of reach for a while, between two clients.
+func TestMonitorWaitsForAnAbsentSensor(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
+		c := startCluster(t, 1, 20)
+		ctx, interrupt := context.WithTimeout(t.Context(), 3500*time.Millisecond)
+		defer interrupt()
+		c.run(ctx, c.client("first", 2))
+		c.network.Block(simnet.Route{}, errors.New("refused"))
+		c.network.Cut(simnet.Route{})
+		time.Sleep(time.Minute)
+		c.network.Unblock(simnet.Route{})
+		c.run(t.Context(), c.client("next", 1))
+		c.exits(8)
+	})
+}
+
+// The client's patience is shorter than Connect would wait for the node that it does not need.
+func TestImpatientClientDoesNotWaitForASilentNode(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
+		c := startCluster(t, 1, 1)
+		time.Sleep(2 * time.Second)
+		c.network.Block(simnet.Route{From: "first", To: "humidity"}, simnet.ErrNoAnswer)
+		first := c.client("first", 1)
+		first.start = 900 * time.Millisecond
+		if total := c.run(t.Context(), first); total.readings != 1 {
+			t.Errorf("the client has %d readings", total.readings)
+		}
+		c.run(t.Context(), c.client("next", 1))
+		c.exits(0)
+	})
+}
+
 // The monitor is still behind long after the sensors have finished.
 func TestSlowMonitorFinishes(t *testing.T) {
 	simtest.InBubble(t, func(t *testing.T) {

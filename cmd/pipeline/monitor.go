@@ -8,12 +8,13 @@ import (
 	"casty"
 )
 
-// spawnMonitor starts an actor that consumes the alerts of every client that sends it a ref.
-func spawnMonitor(ctx context.Context, node *casty.System, handle func(Alert)) (casty.ActorRef[MonitorMsg], error) {
+// spawnMonitor starts an actor that consumes the alerts of every client that sends it a ref. It calls
+// handle with each alert, and done when a loop has ended.
+func spawnMonitor(ctx context.Context, node *casty.System, handle func(Alert), done func(error)) (casty.ActorRef[MonitorMsg], error) {
 	monitor := func(self *casty.Actor[MonitorMsg]) {
 		var loops sync.WaitGroup // a loop over a stream blocks, so each one gets its own goroutine
 		for msg := range self.Messages() {
-			loops.Go(func() { consumeAlerts(ctx, node, msg.Alerts, handle) })
+			loops.Go(func() { done(consumeAlerts(ctx, node, msg.Alerts, handle)) })
 		}
 		loops.Wait()
 	}
@@ -23,7 +24,7 @@ func spawnMonitor(ctx context.Context, node *casty.System, handle func(Alert)) (
 // consumeAlerts receives a client's alerts, over the connection that the client has opened.
 //
 // A client sends its ref again and again. It gets only one consumer, because Spawn refuses a name that
-// is in use. And if that consumer fails, the next message starts another, so the error can be ignored.
+// is in use. And if that consumer fails, the next message starts another.
 func consumeAlerts(ctx context.Context, node *casty.System, alerts AlertsRef, handle func(Alert)) error {
 	// If the client is silent for 10 s, the loop ends, and KeepOpen leaves the rest to the next consumer.
 	behavior := casty.StreamConsumer(alerts, casty.KeepOpen(), casty.PeerTimeout(10*time.Second))

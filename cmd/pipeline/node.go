@@ -28,12 +28,13 @@ func runNode(ctx context.Context, cfg nodeConfig) error {
 	cfg.started(node.Address())
 
 	if cfg.monitor != nil {
-		monitor, err := spawnMonitor(ctx, node, cfg.monitor)
-		if err != nil {
-			return err
-		}
-		defer waitForLastAlert(ctx, node, monitor) // in lastalert.go
+		return runWithMonitor(ctx, node, cfg) // calls spawnMonitor and runSensor, and waits for the last alert
 	}
+	return runSensor(ctx, node, cfg)
+}
+
+// runSensor waits for the other nodes, and then produces the readings.
+func runSensor(ctx context.Context, node *casty.System, cfg nodeConfig) error {
 	if err := casty.WaitForMembers(ctx, node, cfg.nodes); err != nil {
 		return err
 	}

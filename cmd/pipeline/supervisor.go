@@ -8,8 +8,6 @@ import (
 	"casty"
 )
 
-const forever = 365 * 24 * time.Hour
-
 // A supervisor runs the client. It shows what arrives, and decides when the client has to give up.
 type supervisor struct {
 	system  casty.Config
@@ -32,38 +30,40 @@ func (s supervisor) run(ctx context.Context) (streams []*summary, err error) {
 	// one has shown, so their alerts must outlast ctx.
 	clientCtx, giveUp := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer giveUp(nil)
-	clientCtx, cancel := context.WithTimeout(clientCtx, forever) // or Connect would give up after ten seconds
-	defer cancel()
-	leaving := casty.KeepOpen() // however this client ends, the next one gets everything that this one has not shown
+	ackMode := casty.KeepOpen() // however this client ends, the next one gets everything that this one has not shown
 	if s.cancel {
-		leaving = casty.AckLate() // the same if this client dies, but an interruption cancels the stream
+		ackMode = casty.AckLate() // the same if this client dies, but an interruption cancels the stream
 	}
 	began, ended, result := make(chan *casty.System), make(chan *summary), make(chan error)
 	go func() {
-		result <- runClient(clientCtx, s.system, s.sensors, s.observer(ctx, began, ended),
-			casty.Window(s.window), casty.PeerTimeout(s.lost), leaving)
+		result <- runClient(clientCtx, clientConfig{system: s.system, sensors: s.sensors, patience: s.start,
+			options: []casty.StreamOption{casty.Window(s.window), casty.PeerTimeout(s.lost), ackMode},
+			observe: s.observer(ctx, began, ended), leaving: func() bool { return ctx.Err() != nil && !s.cancel }})
 	}()
 
-	timeout, interrupted, receiving := time.After(s.start), ctx.Done(), false
+	var lostTimeout, graceTimeout <-chan time.Time
+	interrupted, receiving := ctx.Done(), false
 	for {
 		select {
 		case client := <-began:
 			if !receiving {
-				timeout, receiving = nil, true
+				receiving = true
 				go s.reportMissingMonitor(ctx, client)
 			}
 		case stream := <-ended:
-			if streams = append(streams, stream); len(streams) == s.sensors && timeout == nil {
-				timeout = time.After(s.lost)
+			if streams = append(streams, stream); len(streams) == s.sensors {
+				lostTimeout = time.After(s.lost)
 			}
 		case <-interrupted:
-			timeout, interrupted = time.After(s.grace), nil
+			graceTimeout, interrupted = time.After(s.grace), nil
 			if receiving {
 				s.out.say("client", "is stopping, and will take up to %v to deliver its alerts", s.grace)
 			} else {
 				giveUp(context.Cause(ctx))
 			}
-		case <-timeout:
+		case <-lostTimeout:
+			giveUp(context.DeadlineExceeded)
+		case <-graceTimeout:
 			giveUp(context.DeadlineExceeded)
 		case err := <-result:
 			if err != nil && receiving {
