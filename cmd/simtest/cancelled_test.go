@@ -124,11 +124,24 @@ func TestCancelledWatchSendsNothing(t *testing.T) {
 		casty.Stop(left, ref)
 		simtest.WantError(t, <-ref.Watch(t.Context(), right), casty.ErrStopped)
 		w.Close(t, right)
-		watches = append(watches, ref.Watch(ctx, right))
 		synctest.Wait()
 		for n, watch := range watches {
 			simtest.WantEqual(t, len(watch), 0, "errors from watch ", n)
 		}
 		simtest.WantEqual(t, len(ref.Watch(ctx, left)), 1, "errors for a local actor that is gone already")
+	})
+}
+
+// The actor is gone before the watch is cancelled, so the report is sent.
+func TestWatchReportsWhatCameFirst(t *testing.T) {
+	repeatedly(t, func(t *testing.T, w *simtest.World) {
+		system := casty.NewSystem(w.Config)
+		ctx, cancel := context.WithCancel(t.Context())
+		gone := simtest.Spawn(t, system, "idle", simtest.Idle[int]).Watch(ctx, system)
+		synctest.Wait()
+		system.Close()
+		cancel()
+		synctest.Wait()
+		simtest.WantEqual(t, len(gone), 1, "errors")
 	})
 }

@@ -4,6 +4,8 @@ package simtest_test
 
 import (
 	"context"
+	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -187,5 +189,57 @@ func TestCloseWarnsIfItGivesUp(t *testing.T) {
 				simtest.WantEqual(t, strings.Contains(w.Log.String(), "peer=dead:1"), false, w.Log)
 			})
 		})
+	}
+}
+
+// A connection that times out in a running system has nothing to do with Close.
+func TestOnlyCloseWarnsOfGivingUp(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		simtest.WantEcho(t, right, simtest.Spawn(t, left, "echo", simtest.Echo[int]), 1)
+		w.Lose(simnet.Route{})
+		time.Sleep(10 * time.Second)
+		simtest.WantEqual(t, strings.Contains(w.Log.String(), "Close has given up"), false, w.Log)
+	})
+}
+
+// An actor that Close has stopped waits for a remote one, with its own context. That does not hang Close.
+func TestRemoteWatchDuringClose(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		worker := simtest.Spawn(t, left, "worker", simtest.Idle[int])
+		var err error
+		simtest.Spawn(t, right, "parent", func(self *casty.Actor[int]) {
+			<-self.Done()
+			select {
+			case err = <-worker.Watch(self.Context(), self):
+			case <-time.After(time.Minute):
+			}
+		})
+		w.Close(t, right)
+		simtest.WantError(t, err, casty.ErrClosed)
+	})
+}
+
+// Close cancels the contexts of the actors one by one. A busy actor's loop ends only when Close has reached it.
+// This test needs two processors to fail, so it runs in real time.
+func TestMessagesEndsAfterDone(t *testing.T) {
+	for range 30 {
+		system, started := casty.NewSystem(casty.Config{Mailbox: 1, Logger: slog.New(slog.DiscardHandler)}), make(chan bool)
+		for n := range 1000 {
+			simtest.Spawn(t, system, fmt.Sprint("idle-", n), simtest.Idle[int])
+		}
+		simtest.Spawn(t, system, "busy", func(self *casty.Actor[int]) {
+			self.Ref().Tell(self, 0)
+			for n := range self.Messages() {
+				if n == 1000 {
+					close(started)
+				}
+				self.Ref().Tell(self, n+1)
+			}
+			if self.Context().Err() == nil {
+				t.Error("Messages has ended, but the context is not cancelled")
+			}
+		})
+		<-started
+		system.Close()
 	}
 }
