@@ -3,8 +3,10 @@ package simtest_test
 // What the log must say, and what it must not mention.
 
 import (
+	"context"
 	"log/slog"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -119,4 +121,47 @@ func TestSeedIsAwayBriefly(t *testing.T) {
 		}
 		simtest.WantEqual(t, w.Log.String(), "")
 	})
+}
+
+// Loops that overlap get one warning, unless their elements are acknowledged on arrival anyway.
+func TestLoopsShareASource(t *testing.T) {
+	all := func(ctx context.Context, source *casty.SourceRef[int]) {
+		for range source.All(ctx) {
+		}
+	}
+	batches := func(ctx context.Context, source *casty.SourceRef[int]) {
+		for range source.Batches(ctx) {
+		}
+	}
+	for _, c := range []struct {
+		name     string
+		loop     func(context.Context, *casty.SourceRef[int])
+		option   casty.StreamOption
+		pause    time.Duration // between the beginnings of the loops; the stream takes a second
+		warnings int
+	}{
+		{"All", all, casty.AckLate(), 0, 1},
+		{"Batches", batches, casty.KeepOpen(), 0, 1},
+		{"early acknowledgement", all, casty.Window(1), 0, 0},
+		{"one after the other", all, casty.AckLate(), time.Minute, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+				system := w.Node(t, "a")
+				sink, producer := simtest.NewSink[int](t, system, 0)
+				source := simtest.NewSource(t, system, "consumer", producer, c.option)
+				var loops sync.WaitGroup
+				loops.Go(func() {
+					for range 3 {
+						loops.Go(func() { c.loop(t.Context(), source) })
+						time.Sleep(c.pause)
+					}
+				})
+				time.Sleep(time.Second)
+				simtest.NoError(t, <-simtest.PutAll(t, sink, 10))
+				loops.Wait()
+				simtest.WantEqual(t, strings.Count(w.Log.String(), "several loops share a source"), c.warnings, w.Log)
+			})
+		})
+	}
 }
