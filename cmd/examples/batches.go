@@ -67,16 +67,19 @@ func exportRows(ctx context.Context, cfg casty.Config, rows iter.Seq2[Row, error
 }
 
 // importRows is the consumer's process. cfg.Seeds must hold the exporter's address. It returns nil when the stream is
-// complete. When ctx is cancelled, it finishes the write that is under way, and returns nil, too.
+// complete. When ctx is cancelled, it finishes the write that is under way, and returns nil, too, unless that write
+// fails for a reason of its own. A deadline that passes is an error.
 //
 // If it is still waiting when its predecessor completes the stream, it returns an error, because all that it can see is
 // that the exporter has gone.
-func importRows(ctx context.Context, cfg casty.Config, write func([]Row) error) error {
+func importRows(ctx context.Context, cfg casty.Config, write func([]Row) error) (err error) {
+	defer func() {
+		if ctx.Err() == context.Canceled && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))) {
+			err = nil // the interruption is all that has happened
+		}
+	}()
 	client, err := casty.Connect(ctx, cfg)
 	if err != nil {
-		if ctx.Err() != nil {
-			return nil
-		}
 		return err
 	}
 	defer client.Close()
@@ -90,9 +93,6 @@ func importRows(ctx context.Context, cfg casty.Config, write func([]Row) error) 
 	}
 	for ctx.Err() == nil {
 		err := writeBatches(ctx, client, producer, write)
-		if ctx.Err() != nil {
-			return nil
-		}
 		if !errors.Is(err, casty.ErrAlreadySubscribed) {
 			return err
 		}
@@ -102,7 +102,7 @@ func importRows(ctx context.Context, cfg casty.Config, write func([]Row) error) 
 		case <-ctx.Done():
 		}
 	}
-	return nil
+	return context.Cause(ctx)
 }
 
 func writeBatches(ctx context.Context, client *casty.System, producer rowProducer, write func([]Row) error) error {

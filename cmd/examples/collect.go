@@ -102,7 +102,7 @@ func collect(ctx context.Context, cfg casty.Config, handle func(Event) error) er
 			loops.Go(func() {
 				defer hasLoop.Delete(instance.Ref)
 				err := collectFrom(ctx, node, instance.Ref, handle)
-				if err != nil && ctx.Err() == nil {
+				if err != nil && !errors.Is(err, ctx.Err()) && !errors.Is(err, context.Cause(ctx)) {
 					slog.Warn("cannot collect events", "producer", instance.Ref, "err", err)
 				}
 			})

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -21,6 +22,8 @@ import (
 	"casty"
 	"casty/cmd/simnet"
 )
+
+var errDiskFull = errors.New("the disk is full")
 
 type simulation struct {
 	t       *testing.T
@@ -195,6 +198,27 @@ func TestEventComesAgainIfItsHandlerFails(t *testing.T) {
 			t.Errorf("the handler got %v, want %v", calls, want)
 		}
 	})
+}
+
+func TestInterruptedCollectorLogsOnlyAFailure(t *testing.T) {
+	defer log.SetOutput(log.Writer())
+	for _, failure := range []error{errDiskFull, nil} {
+		var logged bytes.Buffer
+		log.SetOutput(&logged)
+		simulate(t, func(t *testing.T, s simulation) {
+			s.startPublisher(1)
+			collector := s.startCollector(func(Event) error {
+				time.Sleep(time.Minute)
+				return failure
+			})
+			time.Sleep(10 * time.Second)
+			collector.cancel()
+			s.wantEnd(collector, nil)
+		})
+		if strings.Contains(logged.String(), "cannot collect") != (failure != nil) {
+			t.Errorf("the handler has returned %v, and the log says %q", failure, &logged)
+		}
+	}
 }
 
 // ---- request
@@ -420,6 +444,16 @@ func TestFailedJobGoesToTheNextWorker(t *testing.T) {
 	})
 }
 
+func TestWorkerMissesItsQueueUntilTheDeadline(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := work(ctx, s.config("worker", "queue"), nil); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the worker has returned %v", err)
+		}
+	})
+}
+
 func TestQueueNeedsAStream(t *testing.T) {
 	err := serveJobs(t.Context(), casty.Config{}, 0, nil)
 	if err == nil || !strings.Contains(err.Error(), "at least one stream") {
@@ -494,7 +528,8 @@ func TestWaitingImporterEndsWithTheExporter(t *testing.T) {
 	})
 }
 
-func TestInterruptedImporterReturnsNil(t *testing.T) {
+// An interruption is a normal end, but a deadline is not, wherever the importer is at that moment.
+func TestImporterEndsWithItsContext(t *testing.T) {
 	for while, prepare := range map[string]func(simulation){
 		"connecting": func(simulation) {},
 		"looking for the producer": func(s simulation) {
@@ -523,6 +558,48 @@ func TestInterruptedImporterReturnsNil(t *testing.T) {
 					t.Errorf("the importer has gone on for %v", took)
 				}
 			})
+		})
+		if while == "repeating its last acknowledgement" { // the stream is complete
+			continue
+		}
+		t.Run("a deadline while "+while, func(t *testing.T) {
+			simulate(t, func(t *testing.T, s simulation) {
+				prepare(s)
+				ctx, cancel := context.WithTimeout(t.Context(), 5500*time.Millisecond)
+				defer cancel()
+				err := importRows(ctx, s.config("importer", "exporter"), func([]Row) error {
+					time.Sleep(time.Second)
+					return nil
+				})
+				if !errors.Is(err, context.DeadlineExceeded) {
+					t.Errorf("the importer has returned %v", err)
+				}
+			})
+		})
+	}
+}
+
+// A write or a job fails during an interruption. That is an error, unless the interruption is the reason.
+func TestFailureDuringAnInterruption(t *testing.T) {
+	for failure, want := range map[error]error{errDiskFull: errDiskFull, context.Canceled: nil} {
+		simulate(t, func(t *testing.T, s simulation) {
+			s.startExporter(1, nil)
+			s.startQueue(1, 0, 1)
+			fail := func(ctx context.Context) error {
+				<-ctx.Done()
+				return failure
+			}
+			importer := s.start("importer", func(ctx context.Context, cfg casty.Config) error {
+				return importRows(ctx, cfg, func([]Row) error { return fail(ctx) })
+			}, "exporter")
+			worker := s.start("worker", func(ctx context.Context, cfg casty.Config) error {
+				return work(ctx, cfg, func(Job) error { return fail(ctx) })
+			}, "queue")
+			time.Sleep(5 * time.Second)
+			for _, task := range []*task{importer, worker} {
+				task.cancel()
+				s.wantEnd(task, want)
+			}
 		})
 	}
 }

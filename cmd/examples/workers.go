@@ -88,7 +88,7 @@ func feedStream(ctx context.Context, node *casty.System, name string, jobs <-cha
 }
 
 // work is a worker's process. cfg.Seeds must hold the queue's address. When ctx is cancelled, work finishes the job
-// that it is doing, and returns nil.
+// that it is doing, and returns nil. A deadline is an error only if work has never reached the queue.
 //
 // If do fails, work returns the error, and the job goes to the next worker of that stream. So for a job that can never
 // succeed, do should record the failure and return nil.
@@ -99,7 +99,7 @@ func work(ctx context.Context, cfg casty.Config, do func(Job) error) error {
 		client, err = casty.Connect(ctx, cfg)
 	}
 	if err != nil {
-		if ctx.Err() != nil {
+		if ctx.Err() == context.Canceled {
 			return nil
 		}
 		return err
@@ -110,7 +110,7 @@ func work(ctx context.Context, cfg casty.Config, do func(Job) error) error {
 	for {
 		for _, instance := range casty.Lookup(client, jobsKey).Instances {
 			err := workOn(ctx, client, instance.Ref, do)
-			if ctx.Err() != nil {
+			if ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))) {
 				return nil
 			}
 			if err != nil {
