@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"regexp"
 	"strings"
 	"sync"
@@ -106,7 +107,8 @@ func (p *program) node(ctx context.Context, args []string) error {
 	p.systemFlags()
 	if err := p.parse(args, `Runs a node, which offers the readings of a sensor as a stream. It exits when a
 client has received all of them. The node with the monitor stays until a client
-has finished, no sensor is left in the cluster, and it has the last alert.`); err != nil {
+has finished, no sensor is left in the cluster, and it has the last alert. Once
+a client has finished, the monitor takes a suspended sensor for gone.`); err != nil {
 		return err
 	}
 	sensor, err := sensorNamed(*kind)
@@ -133,9 +135,11 @@ has finished, no sensor is left in the cluster, and it has the last alert.`); er
 	return cmp.Or(err, context.Cause(ctx))
 }
 
-// startError classifies the reason why a node cannot start. Unless its port is taken, an address is wrong.
+// startError classifies the reason why a process cannot start. The command line is wrong, unless the operating system
+// has refused a good address, as it does if the port is taken, or too many files are open.
 func startError(err error) error {
-	if errors.Is(err, syscall.EADDRINUSE) {
+	refused := errors.As(err, new(*os.SyscallError)) && !errors.Is(err, syscall.EADDRNOTAVAIL)
+	if refused || errors.Is(err, syscall.EMFILE) {
 		return err
 	}
 	return usageError{err}

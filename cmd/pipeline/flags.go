@@ -104,7 +104,7 @@ func (p *program) system(seeds string) (cfg casty.Config, err error) {
 		cfg.Seeds = append(cfg.Seeds, seed)
 	}
 	if cfg.TLS, err = p.tls.config(); err != nil {
-		return cfg, usageError{err}
+		return cfg, startError(err)
 	}
 	var handler slog.Handler = slog.NewTextHandler(p.stderr, nil) // at level Info, a node says why it refuses a peer
 	if p.trace {

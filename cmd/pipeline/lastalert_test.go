@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -27,19 +28,25 @@ type cluster struct {
 }
 
 func startCluster(t *testing.T, tempReadings, humidityReadings int) *cluster {
+	return startClusterWithMonitors(t, 1, tempReadings, humidityReadings)
+}
+
+func startClusterWithMonitors(t *testing.T, monitors, tempReadings, humidityReadings int) *cluster {
 	c := &cluster{t: t, network: simnet.New(1), alerts: make(chan Alert, 100), exited: make(chan error, 2)}
+	var nodes sync.WaitGroup
+	t.Cleanup(nodes.Wait)
 	for i, readings := range []int{tempReadings, humidityReadings} {
 		host := sensors[i].Name
 		cfg := nodeConfig{system: c.config(host), nodes: 2, sensor: host, buffer: 16,
 			readings: sensors[i].measure(t.Context(), readings, time.Second, 0), started: func(string) {}}
 		cfg.system.Listener = c.network.Listen(host)
-		if i == 0 {
+		if i < monitors {
 			cfg.monitor = func(alert Alert) {
 				time.Sleep(time.Duration(c.slow.Load()) * time.Second)
 				c.alerts <- alert
 			}
 		}
-		go func() { c.exited <- runNode(t.Context(), cfg) }()
+		nodes.Go(func() { c.exited <- runNode(t.Context(), cfg) })
 	}
 	return c
 }
@@ -226,4 +233,108 @@ func TestInterruptedClientWithoutMonitor(t *testing.T) {
 		}
 		c.exits(total.anomalies)
 	})
+}
+
+// A client that has only been refused has not finished, so the monitor waits for a sensor that is out of reach.
+func TestRefusedClientDoesNotEndTheMonitor(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
+		c := startCluster(t, 1, 20)
+		ctx, interrupt := context.WithTimeout(t.Context(), 6500*time.Millisecond)
+		defer interrupt()
+		time.AfterFunc(3*time.Second, func() {
+			if total := c.run(t.Context(), c.client("refused", 1)); !errors.Is(total.err, casty.ErrAlreadySubscribed) {
+				t.Errorf("the second client was not refused: %v", total.err)
+			}
+		})
+		c.run(ctx, c.client("first", 2))
+		c.network.Block(simnet.Route{}, errors.New("refused"))
+		c.network.Cut(simnet.Route{})
+		time.Sleep(time.Minute)
+		c.network.Unblock(simnet.Route{})
+		c.run(t.Context(), c.client("next", 1))
+		c.exits(8)
+	})
+}
+
+// The interruption comes when both streams are complete, and one loop only waits for its sensor's last word.
+func TestInterruptionAfterTheLastReading(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
+		c := startCluster(t, 1, 5)
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		client := c.client("client", 2)
+		client.slow = 100 * time.Millisecond
+		client.show = func(reading SensorReading) {
+			if reading.Seq == 5 {
+				time.Sleep(100 * time.Millisecond) // until the end has arrived
+				c.network.Stall(simnet.Route{From: "humidity", To: "client"})
+				time.AfterFunc(time.Second, interrupt)
+			}
+		}
+		if total := c.run(ctx, client); total.err != nil || ctx.Err() == nil {
+			t.Fatalf("a stream has ended with %v, and the interruption is %v", total.err, ctx.Err())
+		}
+		c.exits(3)
+	})
+}
+
+// One client has finished and no sensor is listed, but the monitor is still behind with the alerts of another.
+func TestMonitorWaitsForItsLoops(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
+		c := startCluster(t, 20, 1)
+		c.slow.Store(4)
+		c.run(t.Context(), c.client("first", 1))
+		time.Sleep(time.Minute)
+		c.run(t.Context(), c.client("second", 1))
+		c.exits(7)
+	})
+}
+
+// Only one of two monitors gets the alerts, and the other one exits, too.
+func TestSpareMonitorExits(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
+		c := startClusterWithMonitors(t, 2, 20, 20)
+		c.run(t.Context(), c.client("client", 2))
+		c.exits(7 + 8)
+	})
+}
+
+// The monitor has every alert, and leaves just before the client ends. That raises no alarm.
+func TestGoodRunRaisesNoAlarm(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
+		c, out := startCluster(t, 1, 1), newOutput()
+		client := c.client("client", 2)
+		client.out = &console{w: out}
+		client.system.Logger = slog.New(simtest.Tap(func(_ string, _, _ casty.Address, message any) {
+			if _, ok := message.(casty.StreamClosed[Alert]); ok { // holds the client's last word back
+				c.exits(0)
+				time.Sleep(500 * time.Millisecond)
+			}
+		}))
+		c.run(t.Context(), client)
+		time.Sleep(time.Minute)
+		if strings.Contains(out.String(), "cannot find a monitor") {
+			t.Errorf("the client says:\n%s", out)
+		}
+	})
+}
+
+// The client reports a monitor that is missing, even if it has little patience, and one that is lost on the way.
+func TestMissingMonitorIsReported(t *testing.T) {
+	for monitors, patience := range []time.Duration{500 * time.Millisecond, time.Minute} {
+		simtest.InBubble(t, func(t *testing.T) {
+			c, out := startClusterWithMonitors(t, monitors, 1, 1+5*monitors), newOutput()
+			time.Sleep(2 * time.Second)
+			client := c.client("client", 2)
+			client.out, client.lost = &console{w: out}, patience
+			toMonitor := simnet.Route{From: "client", To: "temp"}
+			time.AfterFunc(time.Second, func() {
+				c.network.Block(toMonitor, errors.New("refused"))
+				c.network.Cut(toMonitor)
+			})
+			if _, err := client.run(t.Context()); err == nil || !strings.Contains(out.String(), "cannot find a monitor") {
+				t.Errorf("error %v, and output:\n%s", err, out)
+			}
+		})
+	}
 }

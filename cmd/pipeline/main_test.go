@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -180,12 +182,24 @@ func TestRefusedCertificate(t *testing.T) {
 
 // A port that is taken is no mistake in the command line.
 func TestPortInUse(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("Windows has another error for it")
-	}
 	t.Parallel()
 	first := start(t, "node -address 127.0.0.1:0")
 	start(t, "node -address %s", first.address()).exits(1)
+}
+
+// Nor is it one if the process has too many open files. But an address of another machine is, and so is a missing file.
+func TestStartError(t *testing.T) {
+	for err, isUsage := range map[error]bool{
+		os.NewSyscallError("socket", syscall.EMFILE):      false,
+		os.NewSyscallError("bind", syscall.Errno(10048)):  false, // a taken port on Windows
+		os.NewSyscallError("bind", syscall.EADDRNOTAVAIL): true,
+		&os.PathError{Op: "open", Err: syscall.EMFILE}:    false,
+		&os.PathError{Op: "open", Err: syscall.ENOENT}:    true,
+	} {
+		if errors.As(startError(fmt.Errorf("start: %w", err)), new(usageError)) != isUsage {
+			t.Errorf("%v: want a usage error: %t", err, isUsage)
+		}
+	}
 }
 
 func TestUsage(t *testing.T) {

@@ -35,10 +35,11 @@ func (s supervisor) run(ctx context.Context) (streams []*summary, err error) {
 		ackMode = casty.AckLate() // the same if this client dies, but an interruption cancels the stream
 	}
 	began, ended, result := make(chan *casty.System), make(chan *summary), make(chan error)
+	leaving := make(chan bool, 1) // gets its value when all streams have ended
 	go func() {
 		result <- runClient(clientCtx, clientConfig{system: s.system, sensors: s.sensors, patience: s.start,
 			options: []casty.StreamOption{casty.Window(s.window), casty.PeerTimeout(s.lost), ackMode},
-			observe: s.observer(ctx, began, ended), leaving: func() bool { return ctx.Err() != nil && !s.cancel }})
+			observe: s.observer(ctx, began, ended), leaving: func() bool { return <-leaving }})
 	}()
 
 	var lostTimeout, graceTimeout <-chan time.Time
@@ -53,6 +54,7 @@ func (s supervisor) run(ctx context.Context) (streams []*summary, err error) {
 		case stream := <-ended:
 			if streams = append(streams, stream); len(streams) == s.sensors {
 				lostTimeout = time.After(s.lost)
+				leaving <- s.isLeaving(ctx, streams)
 			}
 		case <-interrupted:
 			graceTimeout, interrupted = time.After(s.grace), nil
@@ -72,6 +74,18 @@ func (s supervisor) run(ctx context.Context) (streams []*summary, err error) {
 			return streams, err
 		}
 	}
+}
+
+// isLeaving reports whether the client leaves its work to another. It does if the interruption has left a stream open,
+// or if it has got nothing because another client has the sensors.
+func (s supervisor) isLeaving(ctx context.Context, streams []*summary) bool {
+	var interrupted, refused, served bool
+	for _, stream := range streams {
+		interrupted = interrupted || ctx.Err() != nil && errors.Is(stream.err, context.Cause(ctx))
+		refused = refused || errors.Is(stream.err, casty.ErrAlreadySubscribed)
+		served = served || stream.err == nil || stream.readings > 0
+	}
+	return interrupted && !s.cancel || refused && !served
 }
 
 // observer returns an observer that shows each stream, and reports when it begins and how it has ended.
@@ -101,11 +115,19 @@ func (s supervisor) observer(ctx context.Context, began chan<- *casty.System, en
 	}
 }
 
-// reportMissingMonitor says when no monitor is listed. It returns when the client is closed.
+// reportMissingMonitor says when no monitor has been listed for a moment. It waits that long because a monitor also
+// leaves when it has every alert, just before the client ends. It returns when the client is closed.
 func (s supervisor) reportMissingMonitor(ctx context.Context, client *casty.System) {
+	moment := min(time.Second, s.lost/2)
+	alarm := time.AfterFunc(moment, func() {
+		s.out.say("client", "cannot find a monitor: start one node with -alert-monitor")
+	})
+	defer alarm.Stop()
 	for monitors := range casty.Listings(ctx, client, MonitorKey) {
 		if len(monitors.Instances) == 0 {
-			s.out.say("client", "cannot find a monitor: start one node with -alert-monitor")
+			alarm.Reset(moment)
+		} else {
+			alarm.Stop()
 		}
 	}
 }
