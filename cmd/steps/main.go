@@ -3,7 +3,7 @@
 //
 //	go run ./cmd/steps             runs all five steps
 //	go run ./cmd/steps 3           runs one
-//	go run ./cmd/steps -trace 3    also prints each message, and marks the lost ones
+//	go run ./cmd/steps -trace 2    also prints each message, and marks the lost ones
 //
 // Each step sends the alphabet to a slow consumer, and prints what has arrived. Read step1.go to step5.go in order.
 // At its end, main.go has two helpers for steps 3 to 5. Afterwards, try the six exercises in cmd/steps/README.md.

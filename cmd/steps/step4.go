@@ -128,13 +128,14 @@ func (n *node) read(conn net.Conn) {
 		n.deliver(e.To, e.Msg)
 	}
 	n.cuts.Add(1)
-	trace.Printf("   ✗ a connection to %s is cut", n.host)
+	trace.Printf("   ✗ a connection to %s is cut", named(n.host))
 }
 
 func step4() (string, bool) {
 	left, right := startNode(), startNode()
 	defer left.close()
 	defer right.close()
+	traceNames(map[string]*node{"left": left, "right": right})
 	got := streamFrom(spawnProducer(left.system), right.system)
 	cuts := left.cuts.Load() + right.cuts.Load()
 	return fmt.Sprintf("%s, though %d connections were cut", got, cuts), got == alphabet && cuts > 0

@@ -49,6 +49,7 @@ func keepDirectory(self *actor, d *directory, seed string, services map[string]r
 			var members []string
 			for host := range silence {
 				if silence[host]++; silence[host] > unlistAfter {
+					trace.Printf("== %s unlists %s", named(self.host), named(host))
 					delete(silence, host)
 					d.Delete(host)
 				} else {
@@ -96,6 +97,7 @@ func step5() (string, bool) {
 	defer seed.close()
 	defer left.close()
 	defer right.close()
+	traceNames(map[string]*node{"seed": seed, "left": left, "right": right})
 	spawnReceptionist(seed.system, seed.host, nil) // the seed is an ordinary node, here without services
 	spawnReceptionist(left.system, seed.host, map[string]ref{"letters": spawnProducer(left.system)})
 	d := spawnReceptionist(right.system, seed.host, nil)
@@ -108,6 +110,7 @@ func step5() (string, bool) {
 	cuts := seed.cuts.Load() + left.cuts.Load() + right.cuts.Load()
 	result := fmt.Sprintf("%s, though %d connections were cut. ", got, cuts)
 
+	trace.Print("== left, the producer's node, closes")
 	left.close()
 	if !eventually(func() bool { return d.lookup("letters") == ref{} }) {
 		return result + "The closed node stays listed.", false

@@ -6,10 +6,31 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"regexp"
 	"strings"
+	"sync"
 )
 
-var trace = log.New(io.Discard, "  ", 0)
+var (
+	trace     = log.New(io.Discard, "  ", 0)
+	nodeNames sync.Map // by host
+	tcpHost   = regexp.MustCompile(`127\.0\.0\.1:\d+`)
+)
+
+// traceNames gives nodes the names that the trace prints in place of their random ports.
+func traceNames(nodes map[string]*node) {
+	for name, n := range nodes {
+		nodeNames.Store(n.host, name)
+	}
+}
+
+// named replaces the hosts in a text with their names.
+func named(text string) string {
+	return tcpHost.ReplaceAllStringFunc(text, func(host string) string {
+		name, _ := nodeNames.LoadOrStore(host, host)
+		return name.(string)
+	})
+}
 
 // traceArrival must be called before the message is in the mailbox, or the answer could be printed first.
 func traceArrival(to ref, msg any) {
@@ -23,7 +44,7 @@ func traceArrival(to ref, msg any) {
 func traceLoss(to ref, msg any) { trace.Printf("to %-15v %s  ✗ lost", to, describe(msg)) }
 func traceOverflow(msg any)     { trace.Printf("   ✗ the mailbox is full, so %s is lost", describe(msg)) }
 
-func (r ref) String() string { return r.Host + "/" + r.Name }
+func (r ref) String() string { return named(r.Host) + "/" + r.Name }
 
 // describe returns a message with the names of its fields, and with letters in place of their numbers.
 func describe(msg any) string {
@@ -33,5 +54,5 @@ func describe(msg any) string {
 	case StreamElement:
 		return fmt.Sprintf("StreamElement{Seq:%d Elements:%c}", m.Seq, m.Elements)
 	}
-	return strings.TrimPrefix(fmt.Sprintf("%T%+v", msg, msg), "main.")
+	return named(strings.TrimPrefix(fmt.Sprintf("%T%+v", msg, msg), "main."))
 }

@@ -79,9 +79,25 @@ func TestTraceOverTCP(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the steps take some seconds of real time")
 	}
-	for step, message := range map[string]string{"4": "/producer Subscribe{", "5": "/receptionist announcement{"} {
-		if output := traceOf(t, step); !strings.Contains(output, message) || !strings.Contains(output, " is cut\n") {
-			t.Errorf("step %s: want %q and a cut:\n%s", step, message, output)
+	for step, texts := range map[string][]string{
+		"4": {"to left/producer   Subscribe{Consumer:right/consumer ", "to right is cut\n"},
+		"5": {"to seed/receptionist announcement{From:left ", " is cut\n", "== left, the producer's node, closes\n", "== right unlists left\n"},
+	} {
+		output := traceOf(t, step)
+		for _, text := range texts {
+			if !strings.Contains(output, text) || strings.Contains(output, "127.0.0.1") {
+				t.Fatalf("step %s: want %q, and no port:\n%s", step, text, output)
+			}
 		}
 	}
+}
+
+// README.md says that the first nine lines of step 2 show demand.
+func TestTraceShowsDemand(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		lines := strings.Join(strings.SplitAfter(traceOf(t, "2"), "\n")[:9], "")
+		if !regexp.MustCompile(`(?s)Count:4}.*'a'.*Count:1}`).MatchString(lines) {
+			t.Errorf("want a request for four letters, and then for one more:\n%s", lines)
+		}
+	})
 }
