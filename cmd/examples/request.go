@@ -72,6 +72,9 @@ func serveFiles(ctx context.Context, cfg casty.Config, open Opener) error {
 func serveRequest(ctx context.Context, node *casty.System, request Request, open Opener) error {
 	// A producer waits for a consumer for ever, so the server has to notice by itself that the client has gone.
 	// A timeout could not tell that from a client that is slow, or from a stream that has nothing to send.
+	//
+	// Only the sender may be cancelled in this way. Without AckLate, Complete can return while the loop still has a
+	// window to handle, so do not cancel a loop because its sender has gone.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {

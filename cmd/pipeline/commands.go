@@ -165,7 +165,8 @@ func (p *program) client(ctx context.Context, args []string) (err error) {
 	cfg := supervisor{grace: 5 * time.Second, show: p.showReading, out: p.out}
 	seeds := p.flags.String("seeds", "127.0.0.1:25520", "the nodes to contact first, as `host:port,...`")
 	patience := p.flags.Duration("patience", 0, "the `time` to wait for the sensors at the start (default: no limit), and for\n"+
-		"a sensor or monitor that does not answer (default 30s)")
+		"a sensor that does not answer, or for the monitor after the last reading\n"+
+		"(default 30s); until then, a missing monitor is back pressure")
 	p.flags.IntVar(&cfg.sensors, "producers", 3, "the `number` of sensors to receive from")
 	p.flags.BoolVar(&cfg.cancel, "cancel", false, "if interrupted, end the streams, instead of leaving the rest to the next client")
 	p.clientFlags(&cfg)
@@ -199,7 +200,8 @@ client receives the rest of the readings.`); err != nil {
 
 func (p *program) certificates(args []string) error {
 	dir := p.flags.String("dir", "certs", "the `directory` to write to")
-	names := p.flags.String("names", "127.0.0.1,client", "the `names` of the processes; a node needs the host that others dial")
+	names := p.flags.String("names", "127.0.0.1,client", "the `names` of the processes, separated by commas or spaces; a node needs\n"+
+		"the host that others dial")
 	if err := p.parse(args, `Creates a certificate for each name, for the -tls flags of the other commands.
 The first time, it also creates the authority that signs them.`); err != nil {
 		return err
