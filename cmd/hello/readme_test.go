@@ -64,8 +64,11 @@ func excerptPattern(code string) *regexp.Regexp {
 func TestREADMELinks(t *testing.T) {
 	prose := regexp.MustCompile("(?s)```.*?```").ReplaceAllString(readme(t), "")
 	for _, link := range regexp.MustCompile(`\]\(([^:)]+)\)`).FindAllStringSubmatch(prose, -1) {
-		if _, err := os.Stat("../../" + link[1]); err != nil {
+		path, anchor, _ := strings.Cut(link[1], "#")
+		if _, err := os.Stat("../../" + path); err != nil {
 			t.Error(err)
+		} else if anchor != "" && !strings.Contains(strings.ToLower(read(t, path)), "# "+strings.ReplaceAll(anchor, "-", " ")+"\n") {
+			t.Errorf("%s has no heading for %s", path, anchor)
 		}
 	}
 }
@@ -84,15 +87,25 @@ func firstReading(t *testing.T) (above, below string) {
 
 // The functions that an element passes exist, and belong to the first reading.
 func TestREADMEPathOfAnElement(t *testing.T) {
-	_, path, _ := strings.Cut(readme(t), "You can follow one element")
-	path, _, _ = strings.Cut(path, "\n\n")
-	methods := regexp.MustCompile("`(\\w+)\\.(\\w+)`").FindAllStringSubmatch(path, -1)
-	simtest.WantEqual(t, len(methods), 13, "functions")
-	source, _ := firstReading(t)
+	above, _ := firstReading(t)
+	wantMethods(t, "You can follow one element", 13, above)
+}
+
+func TestREADMEFunctionsBelowTheMarkers(t *testing.T) {
+	_, below := firstReading(t)
+	wantMethods(t, "three functions below the markers", 3, below)
+}
+
+// wantMethods checks that the rest of a paragraph of the README names n methods, which source declares.
+func wantMethods(t *testing.T, from string, n int, source string) {
+	_, paragraph, _ := strings.Cut(readme(t), from)
+	paragraph, _, _ = strings.Cut(paragraph, "\n\n")
+	methods := regexp.MustCompile("`(\\w+)\\.(\\w+)`").FindAllStringSubmatch(paragraph, -1)
+	simtest.WantEqual(t, len(methods), n, "functions")
 	for _, m := range methods {
 		declaration := regexp.MustCompile(`\nfunc \(\w+ \*?` + m[1] + `(\[\w\])?\) ` + m[2] + `\(`)
 		if !declaration.MatchString(source) {
-			t.Errorf("the first reading has no %s", m[0])
+			t.Errorf("that part of the package has no %s", m[0])
 		}
 	}
 }
