@@ -57,8 +57,9 @@
 //
 //   - Suspend a node with kill -STOP %3. After three seconds the client reports that it has had no
 //     reading from pressure. The other streams go on.
-//   - Wake the node with kill -CONT %3. Its stream goes on with the next reading. But after 30 seconds
-//     the client takes the node for dead, and ends that stream. Then the node waits for the next client.
+//   - Wake the node with kill -CONT %3. Its stream goes on with the next reading. But if the node has
+//     been suspended for 30 seconds, the client has taken it for dead, and ended that stream. Then the node
+//     waits for the next client, which may repeat a reading.
 //   - Interrupt the client with Ctrl-C, and start it again. It goes on after the last reading that it
 //     showed, and temp.log has an alert for every reading that was marked with "!".
 //   - Start a second client beside it. Each sensor refuses it with "already subscribed".
@@ -72,8 +73,8 @@
 //
 // With TLS, only processes that have a certificate can connect. The first command creates two
 // certificates, and the authority that signs them. The node refuses the first client, which has none,
-// and says why. It accepts the second. Run them at the top of the repository, which the terminal of the
-// section before has left:
+// and says why. It accepts the second. If your terminal is still in /tmp, go back to the top of the
+// repository first:
 //
 //	go run ./cmd/pipeline certificates
 //	go run ./cmd/pipeline node -nodes 1 -alert-monitor -tls-ca certs/ca.pem -tls-cert certs/127.0.0.1.pem -tls-key certs/127.0.0.1-key.pem &
