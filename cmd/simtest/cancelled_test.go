@@ -132,13 +132,14 @@ func TestCancelledWatchSendsNothing(t *testing.T) {
 	})
 }
 
-// The actor is gone before the watch is cancelled, so the report is sent.
+// The actor is gone before the watch is cancelled, so the report is sent, however late the watch's goroutine runs.
 func TestWatchReportsWhatCameFirst(t *testing.T) {
 	repeatedly(t, func(t *testing.T, w *simtest.World) {
 		system := casty.NewSystem(w.Config)
 		ctx, cancel := context.WithCancel(t.Context())
-		gone := simtest.Spawn(t, system, "idle", simtest.Idle[int]).Watch(ctx, system)
+		ref := simtest.Spawn(t, system, "idle", simtest.Idle[int])
 		synctest.Wait()
+		gone := ref.Watch(ctx, system)
 		system.Close()
 		cancel()
 		synctest.Wait()
