@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"regexp"
 	"strings"
 	"sync"
@@ -135,12 +134,14 @@ a client has finished, the monitor takes a suspended sensor for gone.`); err != 
 	return cmp.Or(err, context.Cause(ctx))
 }
 
-// startError classifies the reason why a process cannot start. The command line is wrong, unless the operating system
-// has refused a good address, as it does if the port is taken, or too many files are open.
+// startError classifies the reason why a process cannot start. Unless its port is taken, or too many files are open,
+// the command line is wrong.
 func startError(err error) error {
-	refused := errors.As(err, new(*os.SyscallError)) && !errors.Is(err, syscall.EADDRNOTAVAIL)
-	if refused || errors.Is(err, syscall.EMFILE) {
-		return err
+	const portTakenOnWindows = syscall.Errno(10048) // syscall.EADDRINUSE does not match it
+	for _, cause := range []error{syscall.EADDRINUSE, portTakenOnWindows, syscall.EMFILE, syscall.ENFILE} {
+		if errors.Is(err, cause) {
+			return err
+		}
 	}
 	return usageError{err}
 }

@@ -338,3 +338,25 @@ func TestMissingMonitorIsReported(t *testing.T) {
 		})
 	}
 }
+
+func TestInterruptedClientReportsAMissingMonitor(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
+		c, out := startClusterWithMonitors(t, 0, 5, 5), newOutput()
+		time.Sleep(2 * time.Second)
+		client := c.client("client", 2)
+		client.out = &console{w: out}
+		client.run(simtest.Within(t, 500*time.Millisecond))
+		if !strings.Contains(out.String(), "cannot find a monitor") {
+			t.Errorf("the client says:\n%s", out)
+		}
+	})
+}
+
+// A client that cancels a stream before its first reading has ended that stream, so it was not only refused.
+func TestCancellingClientHasFinished(t *testing.T) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	if (supervisor{cancel: true}).isLeaving(ctx, []*summary{{err: casty.ErrAlreadySubscribed}, {err: ctx.Err()}}) {
+		t.Error("the monitor would wait for another client")
+	}
+}

@@ -193,6 +193,7 @@ func TestStartError(t *testing.T) {
 		os.NewSyscallError("socket", syscall.EMFILE):      false,
 		os.NewSyscallError("bind", syscall.Errno(10048)):  false, // a taken port on Windows
 		os.NewSyscallError("bind", syscall.EADDRNOTAVAIL): true,
+		os.NewSyscallError("bind", syscall.EINVAL):        true,
 		&os.PathError{Op: "open", Err: syscall.EMFILE}:    false,
 		&os.PathError{Op: "open", Err: syscall.ENOENT}:    true,
 	} {

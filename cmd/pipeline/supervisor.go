@@ -49,7 +49,7 @@ func (s supervisor) run(ctx context.Context) (streams []*summary, err error) {
 		case client := <-began:
 			if !receiving {
 				receiving = true
-				go s.reportMissingMonitor(ctx, client)
+				go s.reportMissingMonitor(clientCtx, client)
 			}
 		case stream := <-ended:
 			if streams = append(streams, stream); len(streams) == s.sensors {
@@ -79,13 +79,16 @@ func (s supervisor) run(ctx context.Context) (streams []*summary, err error) {
 // isLeaving reports whether the client leaves its work to another. It does if the interruption has left a stream open,
 // or if it has got nothing because another client has the sensors.
 func (s supervisor) isLeaving(ctx context.Context, streams []*summary) bool {
-	var interrupted, refused, served bool
+	var refused, served bool
 	for _, stream := range streams {
-		interrupted = interrupted || ctx.Err() != nil && errors.Is(stream.err, context.Cause(ctx))
+		interrupted := ctx.Err() != nil && errors.Is(stream.err, context.Cause(ctx))
+		if interrupted && !s.cancel {
+			return true
+		}
 		refused = refused || errors.Is(stream.err, casty.ErrAlreadySubscribed)
-		served = served || stream.err == nil || stream.readings > 0
+		served = served || stream.err == nil || stream.readings > 0 || interrupted
 	}
-	return interrupted && !s.cancel || refused && !served
+	return refused && !served
 }
 
 // observer returns an observer that shows each stream, and reports when it begins and how it has ended.
