@@ -313,7 +313,7 @@ func take(m any) {
 // open starts a lab in real time, and returns the address of its page.
 func open(t *testing.T) string {
 	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(context.Background()) // t.Context would end the lab before a browser has left it
 	in, out := io.Pipe()
 	ended := make(chan error, 1)
 	go func() {
