@@ -1,0 +1,167 @@
+package simtest_test
+
+// The traps that the docs warn of. Where the docs give advice, the test also shows that it works.
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"casty"
+	"casty/cmd/simtest"
+)
+
+// Put keeps the caller's slice, also for a consumer in another process, and neither end gets an error.
+func TestReusedBuffer(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		prepare func([]byte) []byte
+		want    string
+	}{
+		{"as it is", func(buffer []byte) []byte { return buffer }, "ccc"},
+		{"cloned", slices.Clone[[]byte], "abc"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+				sink, producer := simtest.NewSink[[]byte](t, left, 3)
+				buffer := make([]byte, 1)
+				for _, letter := range []byte("abc") {
+					buffer[0] = letter
+					simtest.Put(t, sink, c.prepare(buffer))
+				}
+				source := simtest.NewSource(t, right, "consumer", producer)
+				simtest.NoError(t, sink.Complete(t.Context()))
+				got := ""
+				for chunk, err := range source.All(t.Context()) {
+					simtest.NoError(t, err)
+					got += string(chunk)
+				}
+				simtest.WantEqual(t, got, c.want)
+			})
+		})
+	}
+}
+
+// During an outage, Put goes on until the window and the buffer are full.
+func TestPutDuringAnOutage(t *testing.T) {
+	simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, _ := simtest.NewStream(t, left, right, 4, casty.Window(10))
+		time.Sleep(time.Second) // until the demand has arrived
+		w.CutAll(20 * time.Second)
+		ctx, accepted := simtest.Within(t, 10*time.Second), 0
+		for sink.Put(ctx, accepted) == nil {
+			accepted++
+		}
+		simtest.WantEqual(t, accepted, 10+4, "elements have been put")
+	})
+}
+
+// The whole stream has arrived when an outage begins that outlasts the PeerTimeout. Only KeepOpen makes that an error.
+func TestLongOutageAfterTheEndHasArrived(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		option casty.StreamOption
+		gets   []int
+		want   error
+	}{
+		{"AckLate", casty.AckLate(), []int{0, 1, 2}, nil},
+		{"KeepOpen", casty.KeepOpen(), nil, casty.ErrUnreachable},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+				sink, r := simtest.NewStream(t, left, right, 3, c.option)
+				simtest.PutAll(t, sink, 3)
+				time.Sleep(time.Second) // until the end has arrived
+				w.CutAll(time.Minute)
+				<-r.Consumer.Watch(t.Context(), right)
+				r.Gets(c.gets...)
+				r.Ends(c.want)
+			})
+		})
+	}
+}
+
+// A receiver that exits during a short outage at the end leaves Complete waiting, unless it waits for its consumer.
+func TestOutageWhenTheLoopEnds(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		watches bool
+	}{
+		{"exits at once", false},
+		{"watches its consumer", true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+				sink, r := simtest.NewStream(t, left, right, 1, casty.AckLate())
+				completed := simtest.PutAll(t, sink, 1)
+				time.Sleep(time.Second) // until the end has arrived
+				w.CutAll(10 * time.Second)
+				r.Gets(0)
+				r.Ends(nil)
+				if c.watches {
+					<-r.Consumer.Watch(context.Background(), right)
+				}
+				w.Close(t, right)
+				time.Sleep(time.Minute)
+				simtest.WantEqual(t, len(completed) > 0, c.watches, "for whether Complete has returned")
+				if c.watches {
+					simtest.NoError(t, <-completed)
+				}
+			})
+		})
+	}
+}
+
+// An actor can handle a message after its Ask has timed out.
+func TestAskIsHandledAfterItsDeadline(t *testing.T) {
+	simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		handled := make(chan int, 1)
+		slow := simtest.Spawn(t, right, "slow", func(self *casty.Actor[simtest.Question[int]]) {
+			time.Sleep(2 * time.Second)
+			for question := range self.Messages() {
+				handled <- question.Value
+			}
+		})
+		_, err := simtest.Ask(simtest.Within(t, time.Second), left, slow, 7)
+		simtest.WantError(t, err, context.DeadlineExceeded)
+		simtest.Takes(t, time.Second, time.Second, func() { simtest.WantEqual(t, <-handled, 7) })
+	})
+}
+
+// A consumer whose source is never looped over takes a window of elements with it, unless it has AckLate.
+func TestSourceWithoutALoop(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		options []casty.StreamOption
+		lost    int
+	}{
+		{"by default", []casty.StreamOption{casty.Window(10)}, 10},
+		{"AckLate", []casty.StreamOption{casty.Window(10), casty.AckLate()}, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+				sink, idle := simtest.NewStream(t, left, right, 4, c.options...)
+				completed := simtest.PutAll(t, sink, 30)
+				time.Sleep(time.Second) // until the window is full
+				casty.Stop(right, idle.Consumer)
+				synctest.Wait() // until the producer knows
+				got, err := simtest.Consume(t, right, idle.Producer)
+				simtest.NoError(t, err)
+				simtest.WantEqual(t, got, simtest.UpTo(30)[c.lost:])
+				simtest.NoError(t, <-completed)
+			})
+		})
+	}
+}
+
+// An element that cannot be decoded ends the stream at both ends, even with KeepOpen.
+func TestUndecodableElementWithKeepOpen(t *testing.T) {
+	simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, producer := simtest.NewSink[simtest.Fault](t, left, 1)
+		simtest.Put(t, sink, "decode")
+		simtest.NewReader(t, right, producer, casty.KeepOpen()).Ends(casty.ErrUnsendable)
+		simtest.WantError(t, sink.Complete(simtest.Within(t, time.Minute)), casty.ErrUnsendable)
+	})
+}
