@@ -81,7 +81,8 @@ func TestTraceOverTCP(t *testing.T) {
 	}
 	for step, texts := range map[string][]string{
 		"4": {"to left/producer   Subscribe{Consumer:right/consumer ", "to right is cut\n"},
-		"5": {"to seed/receptionist announcement{From:left ", " is cut\n", "== left, the producer's node, closes\n", "== right unlists left\n"},
+		"5": {"to seed/receptionist announcement{From:left ", " is cut\n",
+			"== right lists left\n", "== left, the producer's node, closes\n", "== right unlists left\n"},
 	} {
 		output := traceOf(t, step)
 		for _, text := range texts {
@@ -89,6 +90,21 @@ func TestTraceOverTCP(t *testing.T) {
 				t.Fatalf("step %s: want %q, and no port:\n%s", step, text, output)
 			}
 		}
+		wantOnlyChangesMarked(t, output)
+	}
+}
+
+// wantOnlyChangesMarked checks that "a lists b" and "a unlists b" alternate. It does not count them, because in some
+// runs a living node is unlisted, and then listed again.
+func wantOnlyChangesMarked(t *testing.T, output string) {
+	t.Helper()
+	listed := map[[2]string]bool{}
+	for _, m := range regexp.MustCompile(`== (\w+) (lists|unlists) (\w+)`).FindAllStringSubmatch(output, -1) {
+		pair, lists := [2]string{m[1], m[3]}, m[2] == "lists"
+		if listed[pair] == lists {
+			t.Fatalf("%q marks no change:\n%s", m[0], output)
+		}
+		listed[pair] = lists
 	}
 }
 
