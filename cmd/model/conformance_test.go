@@ -393,7 +393,8 @@ func (w *consumerWalk) checkEnd() {
 	if c.left {
 		return
 	}
-	if keepOpen && errors.Is(err, casty.ErrAlreadySubscribed) { // the rest belongs to another consumer
+	replaced := errors.Is(err, casty.ErrCannotResume) && !errors.Is(err, casty.ErrStopped)
+	if keepOpen && (replaced || errors.Is(err, casty.ErrAlreadySubscribed)) { // the rest belongs to another consumer
 		if last := len(w.handed) - 1; last >= 0 && w.handed[last] > int(c.consumed) {
 			w.Fatalf("the loop is handed %v, but was refused at %d", w.handed, c.consumed)
 		}

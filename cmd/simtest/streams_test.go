@@ -236,6 +236,30 @@ func TestEveryRivalIsRefused(t *testing.T) {
 	})
 }
 
+// A consumer is cut off, and its successor gets further and stops. Then a late copy of the first one's Subscribe arrives,
+// so the producer serves it again, from a position that would leave a gap.
+func TestLateSubscribeOfAReplacedConsumer(t *testing.T) {
+	simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		w.Set(simnet.Conditions{Latency: time.Millisecond}) // so that time passes if the consumer subscribes for ever
+		sink, first := simtest.NewStream(t, left, right, 10, casty.Window(1), casty.AckLate(), casty.IdleTimeout(time.Minute))
+		completed := simtest.PutAll(t, sink, 10)
+		first.Gets(0)
+		reconnect := w.Disconnect("right")
+		second := simtest.NewReader(t, left, first.Producer, casty.Window(1), casty.KeepOpen())
+		second.Gets(0, 1, 2, 3, 4) // it has not finished with the last
+		casty.Stop(left, second.Consumer)
+		synctest.Wait() // until the producer knows
+
+		first.Producer.Tell(left, casty.Subscribe[int]{Consumer: first.Consumer, From: 0})
+		reconnect()
+		first.Ends(casty.ErrCannotResume)
+		got, err := simtest.Consume(t, right, first.Producer) // its Subscribe comes after the first one's last report
+		simtest.NoError(t, err)
+		simtest.WantEqual(t, got, simtest.UpTo(10)[4:])
+		simtest.NoError(t, <-completed)
+	})
+}
+
 // A program may send StreamRefused itself. The text of an exported error then becomes that error.
 func TestRefusalKeepsItsError(t *testing.T) {
 	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
