@@ -3,9 +3,11 @@ package simtest_test
 // Corner cases of actors: names, addresses and settings.
 
 import (
+	"net"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"casty"
 	"casty/cmd/simtest"
@@ -63,6 +65,28 @@ func TestParseAddress(t *testing.T) {
 	}
 }
 
+func TestStopOfARemoteRefSparesItsLocalNamesake(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		local := simtest.Spawn(t, left, "echo", simtest.Echo[int])
+		casty.Stop(left, simtest.ParseRef[simtest.Question[int]](t, "casty://casty@right:1/echo"))
+		simtest.WantEcho(t, left, local, 1)
+	})
+}
+
+// The ref has the host and the name of a running actor, but the name of another system.
+func TestRefOfAnotherSystemReachesNobody(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		_, numbers := simtest.Recorder[int](t, left, "numbers")
+		foreign := simtest.ParseRef[int](t, "casty://other@left:1/numbers")
+		foreign.Tell(right, 1)
+		gone := foreign.Watch(t.Context(), right)
+		synctest.Wait()
+		simtest.WantEqual(t, len(numbers), 0, "messages")
+		simtest.WantEqual(t, len(gone), 1, "errors from Watch")
+		simtest.WantError(t, <-gone, casty.ErrUnreachable)
+	})
+}
+
 // A MaxMessage below the minimum is raised, so it matches a peer that has the minimum.
 func TestSmallMaxMessageIsRaised(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
@@ -79,5 +103,20 @@ func TestBadSettingsAreReplaced(t *testing.T) {
 		system := casty.NewSystem(casty.Config{Name: "a/b", Heartbeat: -1, Mailbox: -1, MaxMessage: -1})
 		defer system.Close()
 		simtest.WantStream(t, system, system, 100, casty.Window(-1))
+		simtest.WantStream(t, system, system, 100, casty.Window(0))
 	})
+}
+
+func TestAddressWithoutAPortGetsThatOfTheListener(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.Config.Address = "public:"
+		simtest.WantEqual(t, w.Node(t, "left").Address(), "public:1")
+	})
+}
+
+func TestStartNodeFailsIfItsPortIsTaken(t *testing.T) {
+	taken := must(net.Listen("tcp", "127.0.0.1:0"))
+	defer taken.Close()
+	_, err := casty.StartNode(casty.Config{Address: taken.Addr().String()})
+	simtest.WantError(t, err, nil, "listen tcp "+taken.Addr().String())
 }

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"casty"
 	"casty/cmd/simtest"
@@ -144,5 +145,32 @@ func TestWatchReportsWhatCameFirst(t *testing.T) {
 		cancel()
 		synctest.Wait()
 		simtest.WantEqual(t, len(gone), 1, "errors")
+	})
+}
+
+// The reply has arrived when the context is cancelled, so Ask returns it.
+func TestAskPrefersAReplyThatHasArrived(t *testing.T) {
+	repeatedly(t, func(t *testing.T, w *simtest.World) {
+		system := w.Node(t, "a")
+		ref := simtest.Spawn(t, system, "idle", simtest.Idle[string])
+		ctx, cancel := context.WithCancel(t.Context())
+		reply, err := casty.Ask(ctx, system, ref, func(replyTo casty.ActorRef[int]) string {
+			replyTo.Tell(system, 42)
+			cancel()
+			return "question"
+		})
+		simtest.NoError(t, err)
+		simtest.WantEqual(t, reply, 42)
+	})
+}
+
+// Close ends both the Ask and its watch of the actor. Whichever the Ask notices first, it fails.
+func TestAskEndsWhenItsSystemCloses(t *testing.T) {
+	repeatedly(t, func(t *testing.T, w *simtest.World) {
+		left, right := w.TwoNodes(t)
+		ref := simtest.Spawn(t, right, "idle", simtest.Idle[simtest.Question[int]])
+		time.AfterFunc(time.Millisecond, func() { left.Close() })
+		_, err := simtest.Ask(t.Context(), left, ref, 1)
+		simtest.WantError(t, err, casty.ErrClosed)
 	})
 }

@@ -64,6 +64,22 @@ func TestRedialDoesNotSpin(t *testing.T) {
 	}
 }
 
+// A client has no address, so a node waits for it to dial again.
+func TestClientIsNeverDialled(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.Config.Dial = func(_ context.Context, address string) (net.Conn, error) {
+			t.Error("the node dials", address)
+			return nil, syscall.ECONNREFUSED
+		}
+		left := w.Node(t, "left")
+		w.Config.Dial = nil
+		ref := simtest.Spawn(t, w.Client(t, "client", "left:1"), "echo", simtest.Echo[int])
+		w.CutAll(2 * time.Second)
+		time.Sleep(5 * time.Second)
+		simtest.WantEcho(t, left, ref, 1)
+	})
+}
+
 // A dial fails after the peer has connected by itself. That does no harm to the peer's connection.
 func TestDialFailsLate(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
@@ -171,6 +187,30 @@ func TestUnsentMessages(t *testing.T) {
 			simtest.WantEqual(t, left.DeadLetters(), 5)
 		})
 	}
+}
+
+// A message that is sent in the pause between a cut and the next dial does not vanish without a trace.
+func TestMessageAfterACutArrivesOrIsCounted(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		ref, numbers := simtest.Recorder[int](t, right, "numbers")
+		synctest.Wait()
+		w.Cut(simnet.Route{})
+		synctest.Wait()
+		ref.Tell(left, 1)
+		time.Sleep(5 * time.Second)
+		simtest.WantEqual(t, len(numbers)+int(left.DeadLetters()), 1, "messages and dead letters")
+	})
+}
+
+// Watch counts the heartbeats since the actor's last answer, so a short outage does not end even an old watch.
+func TestWatchSurvivesAShortOutage(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		gone := simtest.Spawn(t, right, "idle", simtest.Idle[int]).Watch(t.Context(), left)
+		time.Sleep(10500 * time.Millisecond) // between two heartbeats
+		w.CutAll(time.Second)
+		time.Sleep(10 * time.Second)
+		simtest.WantEqual(t, len(gone), 0, "errors")
+	})
 }
 
 // Streams of large elements use all of a connection. Others still get their share.

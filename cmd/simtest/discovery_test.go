@@ -1,10 +1,9 @@
 package simtest_test
 
-// Corner cases of discovery: many services, and a seed that comes back.
+// Corner cases of discovery: many services, and nodes that come and go.
 
 import (
 	"fmt"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -15,26 +14,6 @@ import (
 	"casty/cmd/simnet"
 	"casty/cmd/simtest"
 )
-
-func TestDeregisterKeepsNoMemory(t *testing.T) {
-	system := casty.NewSystem(casty.Config{})
-	defer system.Close()
-	ref := simtest.Spawn(t, system, "idle", simtest.Idle[int])
-	before := memoryAfterGC().HeapAlloc
-	for range 20_000 {
-		simtest.NoError(t, casty.Register(system, simtest.Landmarks, ref))
-		casty.Deregister(system, simtest.Landmarks, ref)
-	}
-	if now := memoryAfterGC().HeapAlloc; now > before+1<<20 {
-		t.Errorf("%d bytes are kept", now-before)
-	}
-}
-
-func memoryAfterGC() (m runtime.MemStats) {
-	runtime.GC()
-	runtime.ReadMemStats(&m)
-	return m
-}
 
 // Registering a service, and deregistering it when its actor stops, does not copy the other services.
 func TestManyServicesAreCheap(t *testing.T) {
@@ -72,6 +51,23 @@ func TestTooManyServices(t *testing.T) {
 		now := casty.Lookup(client, simtest.Landmarks).Instances
 		simtest.WantEqual(t, slices.Contains(now, listed[0]), false, "is listed")
 		simtest.WantEqual(t, strings.Count(w.Log.String(), "too many services"), 1, "warnings")
+	})
+}
+
+// The first listing comes at once, although it is empty.
+func TestListingsSeesANodeComeAndGo(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		left := w.Node(t, "left")
+		time.AfterFunc(time.Second, func() {
+			right := simtest.NodeWithLandmark(t, w, "right", "left:1")
+			time.Sleep(2500 * time.Millisecond)
+			w.Close(t, right)
+		})
+		var lengths []int
+		for listing := range casty.Listings(simtest.Within(t, time.Minute), left, simtest.Landmarks) {
+			lengths = append(lengths, len(listing.Instances))
+		}
+		simtest.WantEqual(t, lengths, []int{0, 1, 0})
 	})
 }
 

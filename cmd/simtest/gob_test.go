@@ -108,7 +108,8 @@ type (
 		time.Time
 		N byte
 	}
-	twoBytes[T any] struct{ A, B byte } // encodes itself
+	twoBytes[T any] struct{ A, B byte }       // encodes itself
+	tree            struct{ Children []tree } // contains its own type
 )
 
 func (s series) GobEncode() ([]byte, error) { return []byte{byte(s[0].N)}, nil }
@@ -146,11 +147,14 @@ func TestMessageIsNotChanged(t *testing.T) {
 			wantReturn(t, left, right, dated[int]{N: 8})
 			wantReturn(t, left, right, &twoBytes[string]{9, 10})
 			wantReturn(t, left, right, map[string]any{"n": 11})
+			wantReturn(t, left, right, tree{Children: []tree{{}, {}}})
 			wantRefused(t, left, right, nested, losesFields)
 			wantRefused(t, left, right, (*later)(nil), "nil pointer")
 			wantRefused(t, left, right, new(*later), "nil pointer")
 			wantRefused(t, left, right, wrapped{}, losesFields)
 			wantRefused(t, left, right, map[int][]*stamped{}, losesFields)
+			wantRefused(t, left, right, map[stamped]int{}, losesFields)
+			wantRefused(t, left, right, [1]stamped{}, losesFields)
 		}
 	})
 }
@@ -185,6 +189,21 @@ func wantUnsendable[E comparable](t *testing.T, left, right *casty.System, eleme
 		t.Error(err)
 	}
 	simtest.WantError(t, <-producer.Watch(t.Context(), left), casty.ErrStopped) // a little later than the sink
+}
+
+// The stream ends before an element that cannot be sent, also for a consumer that takes over afterwards.
+func TestNothingFollowsAnUnsendableElement(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, producer := simtest.NewSink[simtest.Fault](t, left, 3)
+		simtest.Put(t, sink, "before", "encode", "after")
+		first := simtest.NewReader(t, right, producer, casty.AckLate(), casty.Window(2)) // leaves "after" in the sink
+		synctest.Wait()
+		casty.Stop(right, first.Consumer)
+		synctest.Wait() // until the producer knows
+		second := simtest.NewReader(t, right, producer)
+		second.Gets("before")
+		second.Ends(casty.ErrUnsendable)
+	})
 }
 
 // Two programs can have different types of one name. A producer of quite another type than the consumer's is refused.

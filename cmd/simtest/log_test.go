@@ -5,6 +5,7 @@ package simtest_test
 import (
 	"context"
 	"log/slog"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -57,12 +58,21 @@ func TestLogSaysWhatIsWrong(t *testing.T) {
 
 // A text handler prints only the fields of a message, and StreamClosed has none.
 func TestDebugLogNamesEachMessage(t *testing.T) {
+	closed := regexp.MustCompile(`msg="casty: (\w+)" .* type=casty.StreamClosed\[int\] message={}`)
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
 		w.Config.Logger = slog.New(slog.NewTextHandler(w.Log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 		left, right := w.TwoNodes(t)
-		simtest.WantStream(t, left, right, 1)
-		synctest.Wait()
-		simtest.WantEqual(t, strings.Count(w.Log.String(), "type=casty.StreamClosed[int] message={}"), 2, "told and delivered")
+		for _, to := range []*casty.System{left, right} {
+			synctest.Wait()
+			w.Log.Reset()
+			simtest.WantStream(t, left, to, 1)
+			synctest.Wait()
+			var got []string
+			for _, match := range closed.FindAllStringSubmatch(w.Log.String(), -1) {
+				got = append(got, match[1])
+			}
+			simtest.WantEqual(t, got, []string{"told", "delivered"}, "to ", to.Address())
+		}
 	})
 }
 

@@ -1,6 +1,6 @@
 package simtest_test
 
-// When a consumer's mailbox is full.
+// When the mailbox of a consumer or a producer is full.
 
 import (
 	"log/slog"
@@ -70,5 +70,21 @@ func TestNoMessageWaitsForAConsumerThatHasReturned(t *testing.T) {
 			consumer.Tell(left, casty.StreamElement[int]{})
 		}
 		simtest.WantEcho(t, left, simtest.Spawn(t, right, "echo", simtest.Echo[int]), 1)
+	})
+}
+
+// A report that finds the producer's mailbox full is lost. That does not end the stream.
+func TestStreamSurvivesAFullMailboxOfItsProducer(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.Config.Mailbox = 1
+		system := w.Node(t, "a")
+		producer := simtest.Spawn(t, system, "producer", func(self *casty.Actor[casty.StreamProducerMsg[int]]) {
+			time.Sleep(2500 * time.Millisecond) // meanwhile, the consumer subscribes three times
+			casty.StreamProducer[int](0)(self)
+		})
+		r := simtest.NewReader(t, system, producer)
+		time.Sleep(2750 * time.Millisecond) // until there is room for the message of GetSink
+		simtest.PutAll(t, must(casty.GetSink(t.Context(), system, producer)), 1)
+		r.Gets(0)
 	})
 }

@@ -61,6 +61,32 @@ func TestPutOverlapsComplete(t *testing.T) {
 	}
 }
 
+// Complete waits for the producer's actor to stop, even if that takes a moment.
+func TestNameIsFreeAfterComplete(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		system := w.Node(t, "a")
+		producer := simtest.Spawn(t, system, "producer", func(self *casty.Actor[casty.StreamProducerMsg[int]]) {
+			casty.StreamProducer[int](0)(self)
+			time.Sleep(time.Second)
+		})
+		sink := must(casty.GetSink(t.Context(), system, producer))
+		simtest.NewReader(t, system, producer)
+		simtest.NoError(t, sink.Complete(t.Context()))
+		simtest.Spawn(t, system, "producer", simtest.Idle[int]) // ends the test if the name is in use
+	})
+}
+
+func TestSecondGetSourceReturnsTheSameSource(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		_, producer := simtest.NewSink[int](t, left, 0)
+		consumer := simtest.Spawn(t, right, "consumer", casty.StreamConsumer(producer))
+		first := must(casty.GetSource(t.Context(), right, consumer))
+		second, err := casty.GetSource(simtest.Within(t, time.Second), right, consumer)
+		simtest.NoError(t, err)
+		simtest.WantEqual(t, second == first, true, "for whether the sources are the same")
+	})
+}
+
 // A GetSource that fails leaves the producer to others.
 func TestFailedGetSourceDoesNotSubscribe(t *testing.T) {
 	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
@@ -135,6 +161,18 @@ func TestLoopLeavesTheStreamOpen(t *testing.T) {
 			})
 		})
 	}
+}
+
+// With AckLate, a panic in the loop leaves the stream open, but a break does not.
+func TestBreakInBatchesCancelsTheStream(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, producer := simtest.NewSink[int](t, left, 1)
+		simtest.Put(t, sink, 0)
+		for range simtest.NewSource(t, right, "consumer", producer, casty.AckLate()).Batches(t.Context()) {
+			break
+		}
+		simtest.WantError(t, sink.Complete(simtest.Within(t, time.Minute)), casty.ErrCancelled)
+	})
 }
 
 // A KeepOpen loop is interrupted during the last element. The next loop gets the error given to Fail.
@@ -233,6 +271,20 @@ func TestEveryRivalIsRefused(t *testing.T) {
 		synctest.Wait()
 		w.Close(t, left)
 		simtest.Takes(t, 0, 0, func() { last.Ends(casty.ErrStopped) })
+	})
+}
+
+// A rival stops while it waits, so its refusal comes back to the producer. That does not free the first consumer's place.
+func TestStoppedRivalOustsNobody(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, first := simtest.NewStream(t, left, right, 1)
+		time.Sleep(500 * time.Millisecond) // between two reports of the first
+		rival := simtest.NewReader(t, right, first.Producer)
+		synctest.Wait() // until it has subscribed
+		casty.Stop(right, rival.Consumer)
+		time.Sleep(time.Second) // until the next report has made the producer refuse the rival
+		simtest.NewReader(t, right, first.Producer, casty.IdleTimeout(time.Minute)).Ends(casty.ErrAlreadySubscribed)
+		first.Gets(simtest.Put(t, sink, 0)...)
 	})
 }
 

@@ -1,6 +1,6 @@
 package simtest_test
 
-// Corner cases of TLS: certificates that must be refused, and callbacks that must not let a stranger in.
+// Corner cases of TLS: which configs and certificates are accepted, and callbacks that must not let a stranger in.
 
 import (
 	"crypto/tls"
@@ -10,6 +10,68 @@ import (
 	"casty"
 	"casty/cmd/simtest"
 )
+
+// A node accepts connections and also dials, so it needs a certificate for both. Callbacks can provide them.
+func TestNodeNeedsACertificateForBothRoles(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		own := simtest.NewCertificate(time.Hour)
+		pool := simtest.NewPool(own)
+		complete := &tls.Config{ClientCAs: pool, Certificates: []tls.Certificate{own}} // needs no RootCAs
+		accept := func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &own, nil }
+		choose := func(*tls.ClientHelloInfo) (*tls.Config, error) { return complete, nil }
+		dial := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil }
+		start := func(cfg *tls.Config) error {
+			node, err := casty.StartNode(casty.Config{Listener: w.Listen("left"), TLS: cfg})
+			if err != nil {
+				return err
+			}
+			return node.Close()
+		}
+		simtest.NoError(t, start(complete))
+		simtest.NoError(t, start(&tls.Config{RootCAs: pool, GetCertificate: accept, GetClientCertificate: dial}))
+		simtest.NoError(t, start(&tls.Config{RootCAs: pool, GetConfigForClient: choose, GetClientCertificate: dial}))
+		simtest.WantError(t, start(&tls.Config{RootCAs: pool, GetClientCertificate: dial}), nil, "a node accepts connections")
+		simtest.WantError(t, start(&tls.Config{RootCAs: pool, GetCertificate: accept}), nil, "a node also dials")
+	})
+}
+
+// A client dials two nodes with one config, and checks each certificate against the host that it has dialled.
+func TestEachNodeHasItsOwnCertificate(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		pool := simtest.NewPool()
+		for _, host := range []string{"a", "b"} {
+			own := simtest.NewCertificate(time.Hour, host)
+			pool.AddCert(own.Leaf)
+			w.Config.TLS = &tls.Config{Certificates: []tls.Certificate{own}, RootCAs: pool}
+			w.Node(t, host)
+		}
+		client := w.Client(t, "client", "a:1", "b:1")
+		simtest.NoError(t, casty.WaitForMembers(simtest.Within(t, time.Minute), client, 2))
+	})
+}
+
+func TestVerifiedClientLearnsWhyItIsRefused(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.UseTLS("left")
+		w.Node(t, "left")
+		w.Config.Name = "other"
+		_, err := casty.Connect(t.Context(), w.ConfigFor("client", []string{"left:1"}))
+		simtest.WantError(t, err, nil, "different settings")
+	})
+}
+
+// The node's TLS comes from its Listener, not from Config.TLS. A client without TLS fails, and does not crash the node.
+func TestPlainClientAtATLSListener(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		secure := &tls.Config{Certificates: []tls.Certificate{simtest.NewCertificate(time.Hour)}}
+		cfg := w.ConfigFor("left", nil)
+		cfg.Listener = tls.NewListener(w.Listen("left"), secure)
+		node := must(casty.StartNode(cfg))
+		defer node.Close()
+		_, err := casty.Connect(t.Context(), w.ConfigFor("client", []string{"left:1"}))
+		simtest.WantError(t, err, nil, "no valid hello")
+	})
+}
 
 // Connect fails at once if either side cannot verify the other.
 func TestCertificateIsRefused(t *testing.T) {
@@ -106,6 +168,18 @@ func TestConfigForClient(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The ClientCAs that GetConfigForClient chooses replace the configured ones, so the callback can keep a peer out.
+func TestConfigForClientOverridesClientCAs(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.UseTLS("left")
+		chosen := w.Config.TLS.Clone()
+		chosen.ClientCAs = simtest.NewPool() // trusts nobody
+		w.Config.TLS.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return chosen, nil }
+		w.Node(t, "left")
+		wantUnverified(t, w.ConfigFor("client", []string{"left:1"}))
+	})
 }
 
 // The zone of an IPv6 address is not part of the name that the certificate must have.
