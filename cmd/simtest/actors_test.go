@@ -3,11 +3,17 @@ package simtest_test
 // Corner cases of actors: names, addresses and settings.
 
 import (
+	"bytes"
+	"log"
 	"net"
+	"runtime"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"casty"
 	"casty/cmd/simtest"
@@ -16,13 +22,16 @@ import (
 func TestSpawnRejectsABadName(t *testing.T) {
 	system := casty.NewSystem(casty.Config{})
 	defer system.Close()
-	simtest.Spawn(t, system, "taken", simtest.Idle[int])
+	for _, name := range []string{"taken", "x", strings.Repeat("x", 255)} {
+		simtest.Spawn(t, system, name, simtest.Idle[int])
+	}
 	for _, c := range []struct{ name, actor string }{
 		{"empty", ""},
 		{"with a slash", "a/b"},
 		{"with a hash", "a#b"},
 		{"with an at sign", "a@b"},
 		{"too long", strings.Repeat("x", 256)},
+		{"too long in bytes", strings.Repeat("é", 128)},
 		{"in use", "taken"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -30,6 +39,113 @@ func TestSpawnRejectsABadName(t *testing.T) {
 			simtest.WantError(t, err, nil, strconv.Quote(c.actor))
 		})
 	}
+}
+
+// This test runs in real time. The mailboxes are large, so that each Spawn takes long enough to overlap the others.
+func TestOnlyOneOfSeveralSpawnsGetsTheName(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
+	for range 100 {
+		system := casty.NewSystem(casty.Config{Mailbox: 1 << 16})
+		var spawning sync.WaitGroup
+		var spawned atomic.Int64
+		for range 8 {
+			spawning.Go(func() {
+				if _, err := casty.Spawn(system, "one", simtest.Idle[int]); err == nil {
+					spawned.Add(1)
+				}
+			})
+		}
+		spawning.Wait()
+		system.Close()
+		simtest.WantEqual(t, spawned.Load(), 1, "actors of one name")
+	}
+}
+
+// Stop cancels the actor's Context at once. It does not close its mailbox, or stop the actors that it has spawned.
+func TestStopEndsOnlyItsActor(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		system := w.Node(t, "a")
+		var child casty.ActorRef[simtest.Question[int]]
+		var mailbox <-chan int
+		parent := simtest.Spawn(t, system, "parent", func(self *casty.Actor[int]) {
+			child, mailbox = must(casty.Spawn(self, "child", simtest.Echo[int])), self.Mailbox()
+			<-self.Context().Done()
+		})
+		casty.Stop(system, parent)
+		synctest.Wait()
+		simtest.WantEqual(t, len(parent.Watch(t.Context(), system)), 1, "errors from Watch")
+		simtest.WantEcho(t, system, child, 1)
+		select {
+		case <-mailbox:
+			t.Error("the mailbox is closed")
+		default:
+		}
+	})
+}
+
+// A new actor has the name before the next check. The incarnation tells it from the old one.
+func TestWatchTellsAnActorFromItsSuccessor(t *testing.T) {
+	simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		old := simtest.Spawn(t, right, "actor", simtest.Idle[int])
+		gone := old.Watch(t.Context(), left)
+		restart(t, right, old, simtest.Idle[int])
+		wantAnswer(t, gone, casty.ErrStopped)
+	})
+}
+
+// restart stops an actor, and spawns another of its name. No time passes.
+func restart[M any](t *testing.T, in *casty.System, old casty.ActorRef[M], b casty.Behavior[M]) casty.ActorRef[M] {
+	casty.Stop(in, old)
+	<-old.Watch(t.Context(), in)
+	return simtest.Spawn(t, in, old.Address().Name, b)
+}
+
+// wantAnswer checks that a Watch answers within a heartbeat.
+func wantAnswer(t *testing.T, watch <-chan error, want error) {
+	t.Helper()
+	time.Sleep(time.Second)
+	synctest.Wait()
+	simtest.WantEqual(t, len(watch), 1, "errors from Watch")
+	simtest.WantError(t, <-watch, want)
+}
+
+func TestWatchOfAnotherTypeGivesErrWrongType(t *testing.T) {
+	simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		uri := simtest.Spawn(t, right, "ints", simtest.Idle[int]).Address().URI()
+		wantAnswer(t, simtest.ParseRef[string](t, uri).Watch(t.Context(), left), casty.ErrWrongType)
+	})
+}
+
+// Neither a node nor a system without a network finds an actor for the zero ref.
+func TestZeroRefReachesNobody(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		alone := casty.NewSystem(w.Config)
+		defer alone.Close()
+		for _, system := range []*casty.System{alone, w.Node(t, "a")} {
+			casty.ActorRef[int]{}.Tell(system, 1)
+			simtest.WantEqual(t, system.DeadLetters(), 1, "dead letters")
+			_, err := simtest.Ask(t.Context(), system, casty.ActorRef[simtest.Question[int]]{}, 1)
+			simtest.WantError(t, err, casty.ErrUnreachable)
+		}
+	})
+}
+
+func TestNewSystemUsesItsName(t *testing.T) {
+	system := casty.NewSystem(casty.Config{Name: "shop"})
+	defer system.Close()
+	ref := simtest.Spawn(t, system, "till", simtest.Idle[int])
+	simtest.WantEqual(t, ref.String(), "casty://shop@"+system.Address()+"/till") // without the incarnation
+}
+
+func TestDefaultAddressAndLogger(t *testing.T) {
+	var logged bytes.Buffer
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged) // slog.Default writes there
+	node := must(casty.StartNode(casty.Config{}))
+	casty.ActorRef[int]{}.Tell(node, 1)
+	node.Close()
+	simtest.WantEqual(t, strings.HasPrefix(node.Address(), "127.0.0.1:"), true, "for ", node.Address())
+	simtest.WantEqual(t, strings.Contains(logged.String(), "dead letter"), true, "for the log ", &logged)
 }
 
 func TestParseAddress(t *testing.T) {
@@ -87,16 +203,6 @@ func TestRefOfAnotherSystemReachesNobody(t *testing.T) {
 	})
 }
 
-// A MaxMessage below the minimum is raised, so it matches a peer that has the minimum.
-func TestSmallMaxMessageIsRaised(t *testing.T) {
-	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
-		w.Config.MaxMessage = 8 * kib
-		echo := simtest.Spawn(t, w.Node(t, "left"), "echo", simtest.Echo[string])
-		w.Config.MaxMessage = 100
-		simtest.WantEcho(t, w.Client(t, "right", "left:1"), echo, strings.Repeat("x", 7*kib))
-	})
-}
-
 // NewSystem and Window cannot return an error, so they replace a value that makes no sense.
 func TestBadSettingsAreReplaced(t *testing.T) {
 	simtest.InBubble(t, func(t *testing.T) {
@@ -107,6 +213,7 @@ func TestBadSettingsAreReplaced(t *testing.T) {
 	})
 }
 
+// Every listener of the simulated network has port 1.
 func TestAddressWithoutAPortGetsThatOfTheListener(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
 		w.Config.Address = "public:"

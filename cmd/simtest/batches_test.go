@@ -15,23 +15,21 @@ import (
 	"casty/cmd/simtest"
 )
 
-// An idle stream costs one message in each direction per heartbeat. At debug level, the log shows each twice: when it
-// is sent, and when it is delivered.
+// An idle stream costs one message in each direction per heartbeat, and so does discovery. At debug level, the log shows
+// each twice: when it is sent, and when it is delivered.
 func TestIdleStreamSendsOneReportPerHeartbeat(t *testing.T) {
-	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+	withOtherHeartbeats(t, func(t *testing.T, w *simtest.World, beat time.Duration) {
 		logged := make(chan string, 1000)
 		w.Config.Logger = slog.New(simtest.Tap(func(what string, from, to casty.Address, message any) {
-			if strings.HasPrefix(fmt.Sprintf("%T", message), "casty.Stream") {
-				logged <- fmt.Sprint(what, " from ", from.Host, " to ", to.Host)
-			}
+			logged <- fmt.Sprint(what, " from ", from.Host, " to ", to.Host)
 		}))
 		left, right := w.TwoNodes(t)
 		simtest.NewStream(t, left, right, 0)
-		time.Sleep(5500 * time.Millisecond) // between two heartbeats
+		time.Sleep(5*beat + beat/2) // between two heartbeats
 		for len(logged) > 0 {
 			<-logged
 		}
-		time.Sleep(100 * time.Second)
+		time.Sleep(50 * beat)
 		count := map[string]int{}
 		for len(logged) > 0 {
 			count[<-logged]++

@@ -288,6 +288,26 @@ func TestPeerThatDoesNotRead(t *testing.T) {
 	})
 }
 
+// The actor fills the outbox before it replies. The Ask learns that the reply is lost, and does not wait for ever.
+func TestAskFailsIfItsReplyFindsNoRoom(t *testing.T) {
+	simtest.SkipIfShort(t)
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		drain := simtest.Spawn(t, left, "drain", simtest.Idle[[]byte])
+		flooder := simtest.Spawn(t, right, "flooder", func(self *casty.Actor[simtest.Question[int]]) {
+			q := <-self.Mailbox()
+			w.Stall(simnet.Route{From: "right"})
+			for right.DeadLetters() == 0 {
+				drain.Tell(self, make([]byte, 1_000_000))
+				time.Sleep(time.Millisecond) // lets the writer take what it can
+			}
+			q.ReplyTo.Tell(self, 1)
+			w.Resume(simnet.Route{})
+		})
+		_, err := simtest.Ask(t.Context(), left, flooder, 1)
+		simtest.WantError(t, err, casty.ErrMailboxFull)
+	})
+}
+
 // A noDeadlines is a connection that has no deadlines, like those of some tunnels. Setting one fails, or does nothing.
 type noDeadlines struct {
 	net.Conn

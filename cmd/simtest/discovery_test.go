@@ -3,6 +3,7 @@ package simtest_test
 // Corner cases of discovery: many services, and nodes that come and go.
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -71,6 +72,84 @@ func TestListingsSeesANodeComeAndGo(t *testing.T) {
 	})
 }
 
+// The service is replaced between two announcements, so the number of instances stays the same.
+func TestRestartedServiceIsListedAnew(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		service := casty.Discoverable(simtest.Landmarks, simtest.Idle[int])
+		want := []casty.ActorRef[int]{simtest.Spawn(t, right, "service", service)}
+		time.Sleep(1500 * time.Millisecond) // until it is listed
+		want = append(want, restart(t, right, want[0], service))
+		var got []casty.ActorRef[int]
+		for listing := range casty.Listings(simtest.Within(t, time.Second), left, simtest.Landmarks) {
+			for _, instance := range listing.Instances {
+				got = append(got, instance.Ref)
+			}
+		}
+		simtest.WantEqual(t, got, want)
+	})
+}
+
+// The listing changes twice while the loop's body runs, so the loop gets the latest. It ends when the system is closed.
+func TestListingsMissesNoChangeDuringItsLoop(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		system := w.Node(t, "a")
+		time.AfterFunc(time.Second, func() { w.Close(t, system) })
+		ctx := simtest.Within(t, time.Minute)
+		var lengths []int
+		for listing := range casty.Listings(ctx, system, simtest.Landmarks) {
+			lengths = append(lengths, len(listing.Instances))
+			if len(lengths) == 1 {
+				check(casty.Register(system, simtest.Landmarks, simtest.Spawn(t, system, "1", simtest.Idle[int])))
+				check(casty.Register(system, simtest.Landmarks, simtest.Spawn(t, system, "2", simtest.Idle[int])))
+			}
+		}
+		simtest.WantEqual(t, lengths, []int{0, 2})
+		simtest.NoError(t, ctx.Err())
+	})
+}
+
+// The behavior finds itself listed when it begins. Deregister takes it off one key, and leaves it under another.
+func TestActorUnderTwoKeys(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		first, second := casty.NewServiceKey[int]("first"), casty.NewServiceKey[int]("second")
+		var counts []int
+		behavior := func(self *casty.Actor[int]) {
+			for range 2 {
+				counts = append(counts, len(casty.Lookup(self, first).Instances), len(casty.Lookup(self, second).Instances))
+				casty.Deregister(self, first, self.Ref())
+			}
+		}
+		simtest.Spawn(t, w.Node(t, "a"), "actor", casty.Discoverable(first, casty.Discoverable(second, behavior)))
+		synctest.Wait()
+		simtest.WantEqual(t, counts, []int{1, 1, 0, 1})
+	})
+}
+
+func TestListingIsSortedByHostAndThenByName(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		for name, node := range map[string]*casty.System{"a": right, "b": left, "c": right, "d": left, "e": left} {
+			simtest.Spawn(t, node, name, casty.Discoverable(simtest.Landmarks, simtest.Idle[int]))
+		}
+		time.Sleep(time.Second)
+		names := ""
+		for _, instance := range casty.Lookup(left, simtest.Landmarks).Instances {
+			names += instance.Ref.Address().Name
+		}
+		simtest.WantEqual(t, names, "bdeac")
+	})
+}
+
+// A node counts itself, and nobody counts a client.
+func TestWaitForMembersCountsNodes(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		for _, system := range []*casty.System{left, w.Client(t, "client", "left:1")} {
+			simtest.NoError(t, casty.WaitForMembers(simtest.Within(t, time.Second), system, 1))
+			simtest.NoError(t, casty.WaitForMembers(simtest.Within(t, time.Second), system, 2))
+			simtest.WantError(t, casty.WaitForMembers(simtest.Within(t, time.Second), system, 3), context.DeadlineExceeded)
+		}
+	})
+}
+
 // A seed that knows no other node leaves, and comes back.
 func TestSeedComesBack(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
@@ -95,5 +174,24 @@ func TestConnectDoesNotWaitTwice(t *testing.T) {
 			w.Node(t, "b", "a:1")
 		})
 		simtest.Takes(t, time.Minute, 66*time.Second, func() { w.Client(t, "client", "a:1", "off:1") })
+	})
+}
+
+func TestContextEndsConnectButNotItsClient(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		connect := func() (*casty.System, error) {
+			ctx, cancel := context.WithCancel(t.Context())
+			time.AfterFunc(time.Second, cancel)
+			return casty.Connect(ctx, w.ConfigFor("client", []string{"left:1"}))
+		}
+		simtest.Takes(t, time.Second, time.Second, func() {
+			_, err := connect()
+			simtest.WantError(t, err, context.Canceled, "left:1")
+		})
+		echo := simtest.Spawn(t, w.Node(t, "left"), "echo", simtest.Echo[int])
+		client := must(connect())
+		defer client.Close()
+		time.Sleep(time.Minute)
+		simtest.WantEcho(t, client, echo, 1)
 	})
 }

@@ -5,6 +5,7 @@ package simtest_test
 import (
 	"crypto/rand"
 	"encoding/gob"
+	"errors"
 	"math/big"
 	"net/url"
 	"strings"
@@ -159,6 +160,41 @@ func TestMessageIsNotChanged(t *testing.T) {
 	})
 }
 
+type surprising struct {
+	later
+	Channel chan int
+	Func    func()
+	Empty   []int
+	Zero    *int
+	Any     any
+	Time    time.Time
+}
+
+// These are the surprises that the package's doc lists.
+func TestSurprisesOfGob(t *testing.T) {
+	gob.Register(&byPointer{})
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		ref, arrived := simtest.Recorder[surprising](t, right, "recorder")
+		noon := time.Date(2000, 1, 1, 12, 0, 0, 0, time.FixedZone("Nowhere", 17*60))
+		ref.Tell(left, surprising{later{1}, make(chan int), func() {}, []int{}, new(int), byPointer{2}, noon})
+		got := <-arrived
+		simtest.WantEqual(t, got, surprising{Any: &byPointer{2}, Time: got.Time})
+		simtest.WantEqual(t, got.Time.Format("15:04 MST"), "12:00 +0017")
+
+		type unregistered struct{ N int }
+		type embedsRef struct {
+			casty.ActorRef[int]
+			N int
+		}
+		sink, producer := simtest.NewSink[int](t, left, 0)
+		wantRefused(t, right, left, errors.New("an error"), "not registered")
+		wantRefused[any](t, right, left, unregistered{}, "not registered")
+		wantRefused(t, right, left, embedsRef{}, "embeds")
+		wantRefused(t, right, left, sink, "no exported fields")
+		wantRefused(t, right, left, simtest.NewSource(t, left, "consumer", producer), "no exported fields")
+	})
+}
+
 // wantRefused sends a message twice, and checks that it is refused both times.
 func wantRefused[M any](t *testing.T, there, from *casty.System, message M, text string) {
 	t.Helper()
@@ -210,6 +246,15 @@ func TestNothingFollowsAnUnsendableElement(t *testing.T) {
 func TestElementsWithoutACommonField(t *testing.T) {
 	t.Run("structs", func(t *testing.T) { simtest.Everywhere(t, wantUnrelatedProducerRefused[byName]) })
 	t.Run("pointers", func(t *testing.T) { simtest.Everywhere(t, wantUnrelatedProducerRefused[*byName]) })
+}
+
+func TestProducerNamesTheFieldsOfItsElements(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		_, producer := simtest.NewSink[order](t, left, 0)
+		consumer, answers := simtest.Recorder[casty.StreamConsumerMsg[order]](t, right, "consumer")
+		producer.Tell(right, casty.Subscribe[order]{Consumer: consumer})
+		simtest.WantEqual(t, (<-answers).(casty.Subscribed[order]).Fields, []string{"Number", "Bad", "Message"})
+	})
 }
 
 func wantUnrelatedProducerRefused[E comparable](t *testing.T, _ *simtest.World, left, right *casty.System) {

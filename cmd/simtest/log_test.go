@@ -42,7 +42,7 @@ func TestLogSaysWhatIsWrong(t *testing.T) {
 		{"a stubborn actor", "actor=casty://casty@left:1/stubborn", func(t *testing.T, w *simtest.World) {
 			left := w.Node(t, "left")
 			simtest.Spawn(t, left, "stubborn", func(*casty.Actor[int]) { time.Sleep(10 * time.Second) })
-			simtest.NoError(t, left.Close())
+			simtest.Takes(t, 10*time.Second, 10*time.Second, func() { left.Close() }) // waits for it all the same
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -4,6 +4,7 @@ package simtest_test
 
 import (
 	"log/slog"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -70,6 +71,7 @@ func TestNoMessageWaitsForAConsumerThatHasReturned(t *testing.T) {
 			consumer.Tell(left, casty.StreamElement[int]{})
 		}
 		simtest.WantEcho(t, left, simtest.Spawn(t, right, "echo", simtest.Echo[int]), 1)
+		simtest.WantEqual(t, right.DeadLetters(), 0, "dead letters") // the messages of streams do not count
 	})
 }
 
@@ -77,14 +79,26 @@ func TestNoMessageWaitsForAConsumerThatHasReturned(t *testing.T) {
 func TestStreamSurvivesAFullMailboxOfItsProducer(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
 		w.Config.Mailbox = 1
+		var subscribes atomic.Int64
+		w.Config.Logger = slog.New(simtest.Tap(func(what string, _, _ casty.Address, message any) {
+			if _, ok := message.(casty.Subscribe[int]); ok && what == "casty: delivered" { // even to a full mailbox
+				subscribes.Add(1)
+			}
+		}))
 		system := w.Node(t, "a")
 		producer := simtest.Spawn(t, system, "producer", func(self *casty.Actor[casty.StreamProducerMsg[int]]) {
 			time.Sleep(2500 * time.Millisecond) // meanwhile, the consumer subscribes three times
+			if lost := int(subscribes.Load()) - len(self.Mailbox()); lost != 2 {
+				t.Errorf("%d reports are lost, want 2", lost)
+			}
 			casty.StreamProducer[int](0)(self)
 		})
 		r := simtest.NewReader(t, system, producer)
 		time.Sleep(2750 * time.Millisecond) // until there is room for the message of GetSink
-		simtest.PutAll(t, must(casty.GetSink(t.Context(), system, producer)), 1)
+		completed := simtest.PutAll(t, must(casty.GetSink(t.Context(), system, producer)), 1)
 		r.Gets(0)
+		r.Ends(nil)
+		simtest.NoError(t, <-completed)
+		simtest.WantEqual(t, system.DeadLetters(), 0, "dead letters") // the messages of streams do not count
 	})
 }

@@ -45,8 +45,9 @@ func TestNodeForgetsClientsThatHaveDied(t *testing.T) {
 	})
 }
 
-// wantNoLeak repeats a step on a node, and checks that the heap grows by less than 48 bytes each time. It uses one
-// processor, because the runtime's caches for each would blur the result.
+// wantNoLeak repeats a step on a node, and checks that the heap grows by less than 48 bytes each time. That is well
+// above the noise, which is under 10 bytes, and well below the 150 or more that a forgotten watch or contact costs.
+// It uses one processor, because the runtime's caches for each would blur the result.
 func wantNoLeak(t *testing.T, prepare func(t *testing.T, w *simtest.World, node *casty.System) (step func())) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {

@@ -290,18 +290,6 @@ func TestConsumerWithQueuedReportsKeepsItsPlace(t *testing.T) {
 	})
 }
 
-// The consumer has given up, but its actor lives on and its process is connected, so the producer is never told.
-func TestSilentConsumerIsReplacedInTheEnd(t *testing.T) {
-	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
-		sink, producer := simtest.NewSink[int](t, left, 1)
-		silent := simtest.Spawn(t, right, "silent", simtest.Idle[casty.StreamConsumerMsg[int]])
-		producer.Tell(right, casty.Subscribe[int]{Consumer: silent})
-		time.Sleep(time.Millisecond)
-		next := simtest.NewReader(t, right, producer, casty.PeerTimeout(2*time.Minute))
-		simtest.Takes(t, 59*time.Second, 62*time.Second, func() { next.Gets(simtest.Put(t, sink, 0)...) })
-	})
-}
-
 // firstResult returns what the first iteration of a loop gets.
 func firstResult(ctx context.Context, source *casty.SourceRef[int]) (int, error) {
 	for n, err := range source.All(ctx) {

@@ -163,15 +163,82 @@ func TestLoopLeavesTheStreamOpen(t *testing.T) {
 	}
 }
 
-// With AckLate, a panic in the loop leaves the stream open, but a break does not.
-func TestBreakInBatchesCancelsTheStream(t *testing.T) {
-	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
-		sink, producer := simtest.NewSink[int](t, left, 1)
-		simtest.Put(t, sink, 0)
-		for range simtest.NewSource(t, right, "consumer", producer, casty.AckLate()).Batches(t.Context()) {
-			break
+// This is the table in the comment of All, which holds for Batches, too.
+func TestWhichLoopsCancelTheirStream(t *testing.T) {
+	var open, cancelled error = nil, casty.ErrCancelled
+	options := []casty.StreamOption{casty.Window(1), casty.AckLate(), casty.KeepOpen()} // the first changes no ending
+	type loop struct {
+		consumer simtest.ConsumerRef[int]
+		in       *casty.System
+		cancel   func()
+	}
+	for _, c := range []struct {
+		name string
+		body func(loop) (goesOn bool)
+		want [3]error // for each option
+	}{
+		{"break", func(loop) bool { return false }, [3]error{cancelled, cancelled, open}},
+		{"ctx", func(l loop) bool { l.cancel(); return true }, [3]error{cancelled, cancelled, open}},
+		{"ErrIdle", func(loop) bool { return true }, [3]error{cancelled, cancelled, open}},
+		{"panic", func(loop) bool { panic("in the loop") }, [3]error{cancelled, open, open}},
+		{"Goexit", func(loop) bool { runtime.Goexit(); return false }, [3]error{cancelled, open, open}},
+		{"Close", func(l loop) bool { l.in.Close(); return false }, [3]error{open, open, open}},
+		{"Stop", func(l loop) bool { casty.Stop(l.in, l.consumer); return false }, [3]error{open, open, open}},
+	} {
+		for column, option := range options {
+			for _, batches := range []bool{false, true} {
+				simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+					sink, producer := simtest.NewSink[int](t, left, 1)
+					simtest.Put(t, sink, 0)
+					consumer := simtest.Spawn(t, right, "consumer", casty.StreamConsumer(producer, option, casty.IdleTimeout(time.Second)))
+					source := must(casty.GetSource(t.Context(), right, consumer))
+					ctx, cancel := context.WithCancel(t.Context())
+					defer cancel()
+					go func() {
+						defer func() { recover() }()
+						l := loop{consumer, right, cancel}
+						if batches {
+							source.Batches(ctx)(func(_ []int, err error) bool { return err == nil && c.body(l) })
+						} else {
+							source.All(ctx)(func(_ int, err error) bool { return err == nil && c.body(l) })
+						}
+					}()
+					time.Sleep(2 * time.Second) // until the loop has ended
+					if err := sink.Put(t.Context(), 1); !errors.Is(err, c.want[column]) {
+						t.Errorf("%s, column %d, Batches %t: Put gives %v, want %v", c.name, column, batches, err, c.want[column])
+					}
+				})
+			}
 		}
-		simtest.WantError(t, sink.Complete(simtest.Within(t, time.Minute)), casty.ErrCancelled)
+	}
+}
+
+// A consumer gives up during an outage. When the connection is back, Put and Complete still wait, for the next consumer.
+// Their errors do not say ErrStopped, because it is not the producer that has stopped.
+func TestSinkOutlastsAConsumerThatGivesUp(t *testing.T) {
+	simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, first := simtest.NewStream(t, left, right, 0, casty.Window(1))
+		synctest.Wait() // until the demand has arrived
+		w.CutAll(40 * time.Second)
+		simtest.Put(t, sink, 0)
+		first.Ends(casty.ErrUnreachable)
+		for _, err := range []error{sink.Put(simtest.Within(t, time.Minute), 1), sink.Complete(simtest.Within(t, time.Minute))} {
+			simtest.WantError(t, err, context.DeadlineExceeded, "no such actor")
+			simtest.WantEqual(t, errors.Is(err, casty.ErrStopped), false, "for whether this is ErrStopped: ", err)
+		}
+		simtest.NewReader(t, right, first.Producer).Gets(0)
+		simtest.NoError(t, sink.Complete(t.Context()))
+	})
+}
+
+// Put fails although the buffer has room. Both it and Complete give the cause.
+func TestCancelledPutAndCompleteGiveTheCause(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		sink, _ := simtest.NewSink[int](t, w.Node(t, "a"), 1)
+		ctx, cancel := context.WithCancelCause(t.Context())
+		cancel(errors.New("enough"))
+		simtest.WantError(t, sink.Put(ctx, 0), context.Cause(ctx))
+		simtest.WantError(t, sink.Complete(ctx), context.Cause(ctx))
 	})
 }
 

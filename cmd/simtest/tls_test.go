@@ -3,7 +3,9 @@ package simtest_test
 // Corner cases of TLS: which configs and certificates are accepted, and callbacks that must not let a stranger in.
 
 import (
+	"crypto/rand"
 	"crypto/tls"
+	"crypto/x509"
 	"testing"
 	"time"
 
@@ -84,6 +86,17 @@ func TestCertificateIsRefused(t *testing.T) {
 		}},
 		{"the node's has another name", func(client *tls.Config, _ tls.Certificate) {
 			client.ServerName = "right"
+		}},
+		{"the client's is only for servers", func(client *tls.Config, _ tls.Certificate) {
+			own := &client.Certificates[0]
+			template := *own.Leaf
+			template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+			raw := must(x509.CreateCertificate(rand.Reader, &template, &template, template.PublicKey, own.PrivateKey))
+			client.Certificates = []tls.Certificate{{Certificate: [][]byte{raw}, PrivateKey: own.PrivateKey}}
+			client.RootCAs.AddCert(must(x509.ParseCertificate(raw))) // the node has the same pool
+		}},
+		{"the node's is not from the operating system's CAs", func(client *tls.Config, _ tls.Certificate) {
+			client.RootCAs, client.ClientCAs = nil, client.RootCAs
 		}},
 		{"the node's is foreign", func(client *tls.Config, _ tls.Certificate) {
 			client.RootCAs = simtest.NewPool(simtest.NewCertificate(time.Hour))
@@ -179,6 +192,25 @@ func TestConfigForClientOverridesClientCAs(t *testing.T) {
 		w.Config.TLS.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return chosen, nil }
 		w.Node(t, "left")
 		wantUnverified(t, w.ConfigFor("client", []string{"left:1"}))
+	})
+}
+
+// A node has both pools. It checks those who dial against ClientCAs alone, also if a callback chooses a config without any.
+func TestClientCAsComeBeforeRootCAs(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.UseTLS("plain", "choosy")
+		signedByRoot, client := w.Config.TLS.Clone(), simtest.NewCertificate(time.Hour)
+		w.Config.TLS.ClientCAs = simtest.NewPool(client)
+		w.Node(t, "plain")
+		w.Config.TLS = w.Config.TLS.Clone()
+		w.Config.TLS.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) { return signedByRoot, nil }
+		w.Node(t, "choosy")
+		for _, seed := range []string{"plain:1", "choosy:1"} {
+			w.Config.TLS = signedByRoot
+			wantUnverified(t, w.ConfigFor("stranger", []string{seed}))
+			w.Config.TLS = &tls.Config{Certificates: []tls.Certificate{client}, RootCAs: signedByRoot.RootCAs}
+			w.Client(t, "client", seed) // ends the test if Connect fails
+		}
 	})
 }
 

@@ -130,6 +130,26 @@ func TestAskIsHandledAfterItsDeadline(t *testing.T) {
 	})
 }
 
+// An actor is restarted before the next check. Without an incarnation, only a Watch in its own process notices, and so
+// an Ask that the old actor has taken along waits for its deadline.
+func TestWatchWithoutAnIncarnation(t *testing.T) {
+	simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		old, questions := simtest.Recorder[simtest.Question[int]](t, right, "db")
+		byName := simtest.ParseRef[simtest.Question[int]](t, old.String())
+		local, remote := byName.Watch(t.Context(), right), byName.Watch(t.Context(), left)
+		go func() {
+			<-questions
+			restart(t, right, old, simtest.Echo[int])
+		}()
+		_, err := simtest.Ask(simtest.Within(t, time.Minute), left, byName, 1)
+		simtest.WantError(t, err, context.DeadlineExceeded)
+		wantAnswer(t, local, casty.ErrStopped)
+		simtest.WantEqual(t, len(remote), 0, "errors from the remote Watch")
+		casty.Stop(right, byName) // this time, no actor takes the name
+		wantAnswer(t, remote, casty.ErrStopped)
+	})
+}
+
 // A consumer whose source is never looped over takes a window of elements with it, unless it has AckLate.
 func TestSourceWithoutALoop(t *testing.T) {
 	for _, c := range []struct {

@@ -7,6 +7,7 @@ package simtest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -159,7 +160,8 @@ func (w *World) add(t *testing.T, host string, s *casty.System, err error) *cast
 // Close closes a system, and checks that this takes little more than three heartbeats.
 func (w *World) Close(t *testing.T, s *casty.System) {
 	w.running.Delete(s)
-	Takes(t, 0, 3250*time.Millisecond, func() { NoError(t, s.Close()) })
+	heartbeat := cmp.Or(w.Config.Heartbeat, time.Second)
+	Takes(t, 0, 3*heartbeat+heartbeat/4, func() { NoError(t, s.Close()) })
 }
 
 // Systems returns the systems that have not been closed, and their hosts.
