@@ -444,6 +444,21 @@ func TestFailedJobGoesToTheNextWorker(t *testing.T) {
 	})
 }
 
+func TestWorkerDropsTheCauseOfItsContext(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		s.startQueue(1, 0, 1)
+		ctx, cancel := context.WithCancelCause(t.Context())
+		defer cancel(nil)
+		err := work(ctx, s.config("worker", "queue"), func(Job) error {
+			cancel(errDiskFull)
+			return errDiskFull
+		})
+		if err != nil || ctx.Err() == nil {
+			t.Errorf("the worker has returned %v, and its context says %v", err, ctx.Err())
+		}
+	})
+}
+
 func TestWorkerMissesItsQueueUntilTheDeadline(t *testing.T) {
 	simulate(t, func(t *testing.T, s simulation) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
