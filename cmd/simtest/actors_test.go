@@ -83,12 +83,17 @@ func TestStopEndsOnlyItsActor(t *testing.T) {
 	})
 }
 
-// A new actor has the name before the next check. The incarnation tells it from the old one.
+// An actor takes a question, and is restarted before the next check. The incarnation tells the new from the old one.
 func TestWatchTellsAnActorFromItsSuccessor(t *testing.T) {
 	simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
-		old := simtest.Spawn(t, right, "actor", simtest.Idle[int])
+		old, questions := simtest.Recorder[simtest.Question[int]](t, right, "actor")
 		gone := old.Watch(t.Context(), left)
-		restart(t, right, old, simtest.Idle[int])
+		go func() {
+			<-questions
+			restart(t, right, old, simtest.Echo[int])
+		}()
+		_, err := simtest.Ask(simtest.Within(t, time.Minute), left, old, 1)
+		simtest.WantError(t, err, casty.ErrStopped)
 		wantAnswer(t, gone, casty.ErrStopped)
 	})
 }

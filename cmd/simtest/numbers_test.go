@@ -9,14 +9,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"casty"
-	"casty/cmd/simnet"
 	"casty/cmd/simtest"
 )
 
@@ -46,14 +45,15 @@ func wantAfter(t *testing.T, d time.Duration, hasHappened func() bool) {
 	simtest.WantEqual(t, hasHappened(), true, "after ", d)
 }
 
-// kill ends the system on a host. Its peers see their connections break, but are not told that it has left.
-func kill(t *testing.T, w *simtest.World, host string, system *casty.System) {
+// outOfStep starts two nodes, and returns just after a heartbeat of the right one. Those of the left one come a quarter
+// of a heartbeat earlier, so that their order is always the same.
+func outOfStep(t *testing.T, w *simtest.World, seedsOfLeft ...string) (left, right *casty.System) {
+	left = w.Node(t, "left", seedsOfLeft...)
+	time.Sleep(w.Config.Heartbeat / 4)
+	right = w.Node(t, "right", "left:1")
+	time.Sleep(2 * w.Config.Heartbeat)
 	synctest.Wait()
-	route := simnet.Route{From: host}
-	w.Block(route, syscall.ECONNREFUSED)
-	w.Cut(route)
-	w.Close(t, system)
-	w.Unblock(route)
+	return left, right
 }
 
 func TestDialIsCancelledAfterThreeHeartbeats(t *testing.T) {
@@ -87,7 +87,7 @@ func TestWatchChecksAtEachHeartbeatAndGivesUpAfterFour(t *testing.T) {
 		stopped, cutOff := first.Watch(t.Context(), left), second.Watch(t.Context(), left)
 		casty.Stop(right, first)
 		wantAfter(t, beat, func() bool { return len(stopped) > 0 })
-		w.Disconnect("right")
+		w.CutAll(10 * beat)
 		wantAfter(t, 4*beat, func() bool { return len(cutOff) > 0 })
 		simtest.WantError(t, <-cutOff, casty.ErrUnreachable)
 	})
@@ -110,6 +110,15 @@ func TestConnectTriesForTenHeartbeats(t *testing.T) {
 	})
 }
 
+// The node is unlisted at the first heartbeat of the other that follows four heartbeats of silence.
+func TestDeadNodeIsUnlistedAfterFourHeartbeats(t *testing.T) {
+	withOtherHeartbeats(t, func(t *testing.T, w *simtest.World, beat time.Duration) {
+		left, right := outOfStep(t, w)
+		w.CutAll(10 * beat)
+		wantAfter(t, 4*beat+3*beat/4, func() bool { return !slices.Contains(casty.Members(left), right.Address()) })
+	})
+}
+
 // A node comes back without seeds, so it is found only if the other still dials it.
 func TestDiscoveryGivesUpAfterAHundredHeartbeats(t *testing.T) {
 	for _, c := range []struct {
@@ -120,7 +129,7 @@ func TestDiscoveryGivesUpAfterAHundredHeartbeats(t *testing.T) {
 	}{
 		{name: "back in time", away: 99, members: 2},
 		{name: "back too late", away: 100, members: 1},
-		{name: "has left", leaves: true, away: 1, members: 1},
+		{name: "has left", leaves: true, away: 10, members: 1},
 		{name: "a seed", isSeed: true, away: 300, members: 2},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -129,15 +138,12 @@ func TestDiscoveryGivesUpAfterAHundredHeartbeats(t *testing.T) {
 				if c.isSeed {
 					seeds = []string{"right:1"}
 				}
-				left, right := w.Node(t, "left", seeds...), w.Node(t, "right", "left:1")
-				time.Sleep(2 * beat) // until they have found each other
+				left, right := outOfStep(t, w, seeds...)
 				back := time.After(c.away*beat + beat/2)
-				if c.leaves {
-					synctest.Wait()
-					w.Close(t, right)
-				} else {
-					kill(t, w, "right", right)
+				if !c.leaves {
+					w.CutAll(5 * beat) // so that the other is not told
 				}
+				w.Close(t, right)
 				<-back
 				w.Node(t, "right")
 				time.Sleep(5 * beat)
