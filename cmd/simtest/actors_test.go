@@ -132,6 +132,7 @@ func TestZeroRefReachesNobody(t *testing.T) {
 			_, err := simtest.Ask(t.Context(), system, casty.ActorRef[simtest.Question[int]]{}, 1)
 			simtest.WantError(t, err, casty.ErrUnreachable)
 		}
+		simtest.WantEqual(t, strings.Count(w.Log.String(), "dead letter"), 2, "warnings")
 	})
 }
 
@@ -196,9 +197,9 @@ func TestStopOfARemoteRefSparesItsLocalNamesake(t *testing.T) {
 
 // The ref has the host and the name of a running actor, but the name of another system.
 func TestRefOfAnotherSystemReachesNobody(t *testing.T) {
-	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+	simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
 		_, numbers := simtest.Recorder[int](t, left, "numbers")
-		foreign := simtest.ParseRef[int](t, "casty://other@left:1/numbers")
+		foreign := simtest.ParseRef[int](t, "casty://other@"+left.Address()+"/numbers")
 		foreign.Tell(right, 1)
 		gone := foreign.Watch(t.Context(), right)
 		synctest.Wait()
@@ -223,6 +224,8 @@ func TestAddressWithoutAPortGetsThatOfTheListener(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
 		w.Config.Address = "public:"
 		simtest.WantEqual(t, w.Node(t, "left").Address(), "public:1")
+		w.Config.Address = "public:7001" // a port that is given stays, as behind NAT
+		simtest.WantEqual(t, w.Node(t, "right").Address(), "public:7001")
 	})
 }
 

@@ -42,13 +42,14 @@ func TestMessagesEndsAtStop(t *testing.T) {
 				<-self.Done()
 			}
 		})
-		ref.Tell(system, 1)
-		ref.Tell(system, 2)
+		for n := range 3 {
+			ref.Tell(system, n)
+		}
 		synctest.Wait()
 		casty.Stop(system, ref)
 		synctest.Wait()
 		simtest.WantEqual(t, handled, 1, "messages")
-		simtest.WantEqual(t, system.DeadLetters(), 1, "dead letters")
+		simtest.WantEqual(t, system.DeadLetters(), 2, "dead letters")
 	})
 }
 
@@ -145,6 +146,7 @@ func TestWatchReportsWhatCameFirst(t *testing.T) {
 		cancel()
 		synctest.Wait()
 		simtest.WantEqual(t, len(gone), 1, "errors")
+		simtest.WantError(t, <-gone, casty.ErrStopped) // ErrClosed is for an actor in another process
 	})
 }
 

@@ -58,6 +58,37 @@ func TestCloseSendsWhatIsWaiting(t *testing.T) {
 	})
 }
 
+// The three heartbeats for sending begin when the actors have stopped, however long those take.
+func TestCloseSendsTheLastMessageOfASlowActor(t *testing.T) {
+	simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		ref, numbers := simtest.Recorder[int](t, right, "numbers")
+		simtest.Spawn(t, left, "slow", func(self *casty.Actor[int]) {
+			time.Sleep(10 * time.Second)
+			ref.Tell(self, 1)
+		})
+		left.Close()
+		synctest.Wait()
+		simtest.WantEqual(t, len(numbers), 1, "messages")
+	})
+}
+
+// This test runs in real time, because simulated time stands still while a goroutine waits for a lock.
+func TestEveryCloseWaitsForTheActors(t *testing.T) {
+	system := casty.NewSystem(casty.Config{})
+	var stopped atomic.Bool
+	closing := make(chan struct{})
+	simtest.Spawn(t, system, "slow", func(self *casty.Actor[int]) {
+		<-self.Done()
+		close(closing)
+		time.Sleep(50 * time.Millisecond)
+		stopped.Store(true)
+	})
+	go system.Close()
+	<-closing
+	system.Close()
+	simtest.WantEqual(t, stopped.Load(), true, "for whether the actor has stopped")
+}
+
 // Close cancels the contexts of the actors. A loop that ends for this reason does not cancel its stream.
 func TestCloseDoesNotCancel(t *testing.T) {
 	for range 50 { // the contexts are cancelled in a random order
@@ -130,6 +161,7 @@ func TestCloseWhileDialling(t *testing.T) {
 		})
 		simtest.Takes(t, 3*time.Second, 3*time.Second, func() { right.Close() })
 		simtest.WantEqual(t, right.DeadLetters(), 1)
+		w.WantLogged(t, `may be lost" peer=dead:1`)
 	})
 }
 

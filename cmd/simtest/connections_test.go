@@ -204,7 +204,7 @@ func TestMessageAfterACutArrivesOrIsCounted(t *testing.T) {
 
 // Watch counts the heartbeats since the actor's last answer, so a short outage does not end even an old watch.
 func TestWatchSurvivesAShortOutage(t *testing.T) {
-	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+	simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
 		gone := simtest.Spawn(t, right, "idle", simtest.Idle[int]).Watch(t.Context(), left)
 		time.Sleep(10500 * time.Millisecond) // between two heartbeats
 		w.CutAll(time.Second)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,7 +56,7 @@ func TestTooManyServices(t *testing.T) {
 	})
 }
 
-// The first listing comes at once, although it is empty.
+// The first listing comes at once, although it is empty. Two loops range over one iterator, and each sees every change.
 func TestListingsSeesANodeComeAndGo(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
 		left := w.Node(t, "left")
@@ -64,11 +65,18 @@ func TestListingsSeesANodeComeAndGo(t *testing.T) {
 			time.Sleep(2500 * time.Millisecond)
 			w.Close(t, right)
 		})
-		var lengths []int
-		for listing := range casty.Listings(simtest.Within(t, time.Minute), left, simtest.Landmarks) {
-			lengths = append(lengths, len(listing.Instances))
+		listings := casty.Listings(simtest.Within(t, time.Minute), left, simtest.Landmarks)
+		var lengths [2][]int
+		var loops sync.WaitGroup
+		for n := range lengths {
+			loops.Go(func() {
+				for listing := range listings {
+					lengths[n] = append(lengths[n], len(listing.Instances))
+				}
+			})
 		}
-		simtest.WantEqual(t, lengths, []int{0, 1, 0})
+		loops.Wait()
+		simtest.WantEqual(t, lengths, [2][]int{{0, 1, 0}, {0, 1, 0}})
 	})
 }
 
@@ -108,20 +116,30 @@ func TestListingsMissesNoChangeDuringItsLoop(t *testing.T) {
 	})
 }
 
-// The behavior finds itself listed when it begins. Deregister takes it off one key, and leaves it under another.
-func TestActorUnderTwoKeys(t *testing.T) {
+// An actor is listed under each of its keys from before its behavior begins until that has returned. Deregister undoes
+// one Register, also for a ref without an incarnation.
+func TestActorUnderSeveralKeys(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
-		first, second := casty.NewServiceKey[int]("first"), casty.NewServiceKey[int]("second")
-		var counts []int
-		behavior := func(self *casty.Actor[int]) {
-			for range 2 {
-				counts = append(counts, len(casty.Lookup(self, first).Instances), len(casty.Lookup(self, second).Instances))
-				casty.Deregister(self, first, self.Ref())
-			}
+		system := w.Node(t, "a")
+		a, b, c := casty.NewServiceKey[int]("a"), casty.NewServiceKey[int]("b"), casty.NewServiceKey[int]("c")
+		var counts [][3]int
+		count := func() {
+			instances := func(key casty.ServiceKey[int]) int { return len(casty.Lookup(system, key).Instances) }
+			counts = append(counts, [3]int{instances(a), instances(b), instances(c)})
 		}
-		simtest.Spawn(t, w.Node(t, "a"), "actor", casty.Discoverable(first, casty.Discoverable(second, behavior)))
+		simtest.Spawn(t, system, "actor", casty.Discoverable(a, casty.Discoverable(b, func(self *casty.Actor[int]) {
+			byName := simtest.ParseRef[int](t, self.Ref().String())
+			check(casty.Register(self, c, byName))
+			count()
+			casty.Deregister(self, c, byName)
+			casty.Stop(self, self.Ref())
+			time.Sleep(time.Second)
+			count()
+		})))
+		time.Sleep(2 * time.Second)
 		synctest.Wait()
-		simtest.WantEqual(t, counts, []int{1, 1, 0, 1})
+		count()
+		simtest.WantEqual(t, counts, [][3]int{{1, 1, 1}, {1, 1, 0}, {0, 0, 0}})
 	})
 }
 
@@ -139,14 +157,17 @@ func TestListingIsSortedByHostAndThenByName(t *testing.T) {
 	})
 }
 
-// A node counts itself, and nobody counts a client.
+// A node counts itself, and nobody counts a client. A client also learns of a node that joins later.
 func TestWaitForMembersCountsNodes(t *testing.T) {
 	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
-		for _, system := range []*casty.System{left, w.Client(t, "client", "left:1")} {
+		client := w.Client(t, "client", "left:1")
+		for _, system := range []*casty.System{left, client} {
 			simtest.NoError(t, casty.WaitForMembers(simtest.Within(t, time.Second), system, 1))
 			simtest.NoError(t, casty.WaitForMembers(simtest.Within(t, time.Second), system, 2))
 			simtest.WantError(t, casty.WaitForMembers(simtest.Within(t, time.Second), system, 3), context.DeadlineExceeded)
 		}
+		w.Node(t, "third", "right:1")
+		simtest.NoError(t, casty.WaitForMembers(simtest.Within(t, 3*time.Second), client, 3))
 	})
 }
 
@@ -154,13 +175,14 @@ func TestWaitForMembersCountsNodes(t *testing.T) {
 func TestSeedComesBack(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
 		seed := w.Node(t, "seed")
-		node := w.Node(t, "node", "seed:1")
+		node, client := w.Node(t, "node", "seed:1"), w.Client(t, "client", "seed:1")
 		simtest.NoError(t, casty.WaitForMembers(simtest.Within(t, 5*time.Second), node, 2))
 		w.Close(t, seed)
 		time.Sleep(5 * time.Second)
 		simtest.WantEqual(t, casty.Members(node), []string{"node:1"})
 		w.Node(t, "seed")
 		simtest.NoError(t, casty.WaitForMembers(simtest.Within(t, 5*time.Second), node, 2))
+		simtest.NoError(t, casty.WaitForMembers(simtest.Within(t, 5*time.Second), client, 2))
 	})
 }
 

@@ -150,6 +150,7 @@ func TestMessageIsNotChanged(t *testing.T) {
 			wantReturn(t, left, right, map[string]any{"n": 11})
 			wantReturn(t, left, right, tree{Children: []tree{{}, {}}})
 			wantRefused(t, left, right, nested, losesFields)
+			wantRefused(t, left, right, []any{1, stamped{}, 2}, losesFields)
 			wantRefused(t, left, right, (*later)(nil), "nil pointer")
 			wantRefused(t, left, right, new(*later), "nil pointer")
 			wantRefused(t, left, right, wrapped{}, losesFields)
@@ -258,10 +259,16 @@ func TestProducerNamesTheFieldsOfItsElements(t *testing.T) {
 }
 
 func wantUnrelatedProducerRefused[E comparable](t *testing.T, _ *simtest.World, left, right *casty.System) {
-	other, _ := simtest.Recorder[casty.StreamProducerMsg[E]](t, left, "other")
+	other, reports := simtest.Recorder[casty.StreamProducerMsg[E]](t, left, "other")
 	r := simtest.NewReader(t, right, other)
 	r.Consumer.Tell(left, casty.Subscribed[E]{Fields: []string{"User", "Cents"}})
 	r.Ends(casty.ErrWrongType, "User", "N")
+	synctest.Wait()
+	for len(reports) > 0 {
+		if _, ok := (<-reports).(casty.StreamCancel[E]); ok {
+			t.Error("the consumer has cancelled the stream, and not left it to others")
+		}
+	}
 }
 
 type order struct {

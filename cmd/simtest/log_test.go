@@ -60,8 +60,10 @@ func TestLogSaysWhatIsWrong(t *testing.T) {
 func TestDebugLogNamesEachMessage(t *testing.T) {
 	closed := regexp.MustCompile(`msg="casty: (\w+)" .* type=casty.StreamClosed\[int\] message={}`)
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
-		w.Config.Logger = slog.New(slog.NewTextHandler(w.Log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		var level slog.LevelVar
+		w.Config.Logger = slog.New(slog.NewTextHandler(w.Log, &slog.HandlerOptions{Level: &level}))
 		left, right := w.TwoNodes(t)
+		level.Set(slog.LevelDebug) // while the systems run
 		for _, to := range []*casty.System{left, right} {
 			synctest.Wait()
 			w.Log.Reset()
@@ -73,6 +75,24 @@ func TestDebugLogNamesEachMessage(t *testing.T) {
 			}
 			simtest.WantEqual(t, got, []string{"told", "delivered"}, "to ", to.Address())
 		}
+	})
+}
+
+// A message that has arrived is a dead letter of its receiver. An Ask that cannot send its message only returns the error.
+func TestWhoCountsADeadLetter(t *testing.T) {
+	simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		echo := simtest.Spawn(t, right, "echo", simtest.Echo[any])
+		gone := simtest.ParseRef[simtest.Question[any]](t, echo.String()+"-gone")
+		gone.Tell(left, simtest.Question[any]{})
+		echo.Tell(left, simtest.Question[any]{Value: simtest.Fault("decode")})
+		simtest.ParseRef[casty.Address](t, echo.String()).Tell(left, casty.Address{}) // the package's type, but not a stream's
+		echo.Tell(left, simtest.Question[any]{Value: simtest.Fault("encode")})
+		_, err := simtest.Ask[any](t.Context(), left, echo, simtest.Fault("encode"))
+		simtest.WantError(t, err, casty.ErrUnsendable)
+		_, err = simtest.Ask[any](t.Context(), right, gone, 1)
+		simtest.WantError(t, err, casty.ErrStopped)
+		synctest.Wait()
+		simtest.WantEqual(t, []uint64{left.DeadLetters(), right.DeadLetters()}, []uint64{1, 3}, "dead letters")
 	})
 }
 

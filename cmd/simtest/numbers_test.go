@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"casty"
+	"casty/cmd/simnet"
 	"casty/cmd/simtest"
 )
 
@@ -106,6 +107,20 @@ func TestConnectTriesForTenHeartbeats(t *testing.T) {
 		simtest.Takes(t, 10*beat, 10*beat, func() {
 			_, err := casty.Connect(t.Context(), w.ConfigFor("client", []string{"nowhere:1"}))
 			simtest.WantError(t, err, context.DeadlineExceeded)
+		})
+	})
+}
+
+// One seed answers when one second remains, and the other never does.
+func TestConnectWaitsForOtherNodesHalfOfTheTimeThatRemains(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.Node(t, "late")
+		w.Block(simnet.Route{To: "late"}, simnet.ErrNoAnswer)
+		w.Block(simnet.Route{To: "silent"}, simnet.ErrNoAnswer)
+		time.AfterFunc(time.Second, func() { w.Unblock(simnet.Route{To: "late"}) })
+		simtest.Takes(t, 1500*time.Millisecond, 1501*time.Millisecond, func() {
+			client := must(casty.Connect(simtest.Within(t, 2*time.Second), w.ConfigFor("client", []string{"late:1", "silent:1"})))
+			t.Cleanup(func() { client.Close() })
 		})
 	})
 }
@@ -203,6 +218,10 @@ func TestIdleTimeoutCountsOnlyTheWaitForOneElement(t *testing.T) {
 		r.Gets(0)
 		time.Sleep(2 * timeout) // the loop is busy
 		simtest.Takes(t, timeout, timeout, func() { r.Ends(casty.ErrIdle) })
+
+		nowhere := simtest.ParseRef[casty.StreamProducerMsg[int]](t, "casty://casty@nowhere:1/producer") // is out of reach
+		r = simtest.NewReader(t, right, nowhere, casty.IdleTimeout(timeout))
+		simtest.Takes(t, timeout, timeout+2*beat, func() { r.Ends(casty.ErrIdle) })
 	})
 }
 
@@ -254,6 +273,9 @@ func TestLoopWaitsTwoHeartbeatsForItsConsumerToStop(t *testing.T) {
 		wantWait(cancelled, 0)
 		wantWait(cancelled, 0, casty.AckLate())
 		wantWait(cancelled, 2*beat, casty.KeepOpen())
+		wantWait(cancelled, 2*beat, casty.KeepOpen(), casty.AckLate()) // the second does not undo the first
+		source := simtest.NewSource(t, right, "batches", silent)
+		simtest.Takes(t, 0, 0, func() { source.Batches(cancelled)(func([]int, error) bool { return true }) })
 	})
 }
 
@@ -290,7 +312,7 @@ func TestSizeOfTheWindow(t *testing.T) {
 		wantWindow(256, right, 16) // from the same process
 		wantWindow(256, left, 16, casty.Window(256))
 		wantWindow(1, left, 0, casty.Window(0))
-		wantWindow(65536, left, 0, casty.Window(65536))
+		wantWindow(65536, left, 16, casty.Window(65536))
 		wantWindow(65536, left, 0, casty.Window(65537))
 	})
 }

@@ -242,6 +242,75 @@ func TestCancelledPutAndCompleteGiveTheCause(t *testing.T) {
 	})
 }
 
+// Like Complete, Fail waits for a consumer, and ends the stream even if ctx is cancelled. A nil cause is an error, too.
+func TestFailIsLikeComplete(t *testing.T) {
+	for _, patience := range []time.Duration{0, time.Minute} {
+		for _, cause := range []error{errors.New("broken"), nil} {
+			simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+				sink, producer := simtest.NewSink[int](t, left, 0)
+				simtest.WantError(t, sink.Fail(simtest.Within(t, patience), cause), context.DeadlineExceeded)
+				simtest.WantError(t, sink.Fail(simtest.Within(t, patience), cause), casty.ErrCompleted)
+				_, err := simtest.Consume(t, right, producer)
+				simtest.WantError(t, err, nil)
+			})
+		}
+	}
+}
+
+// The end has arrived. With AckLate, it is not acknowledged yet, so a break still cancels the stream.
+func TestBreakAfterTheEndHasArrived(t *testing.T) {
+	simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		for want, option := range map[error]casty.StreamOption{nil: casty.Window(2), casty.ErrCancelled: casty.AckLate()} {
+			sink, producer := simtest.NewSink[int](t, left, 2)
+			completed := simtest.PutAll(t, sink, 2)
+			source := simtest.NewSource(t, right, "consumer", producer, option)
+			time.Sleep(time.Second)
+			must(firstResult(t.Context(), source))
+			if err := <-completed; !errors.Is(err, want) {
+				t.Errorf("Complete gives %v, want %v", err, want)
+			}
+		}
+	})
+}
+
+// After the end, the producer only repeats that end. This shows that it is alive, however long the loop takes.
+func TestSlowLoopOutlastsThePeerTimeout(t *testing.T) {
+	simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, r := simtest.NewStream(t, left, right, 2, casty.KeepOpen())
+		completed := simtest.PutAll(t, sink, 2)
+		r.Gets(0)
+		time.Sleep(time.Minute)
+		r.Gets(1)
+		r.Ends(nil)
+		simtest.NoError(t, <-completed)
+	})
+}
+
+// A node dies, and a new one has a consumer of the same name. That is a new consumer, whose window is its own.
+func TestRestartedConsumerTakesOver(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, producer := simtest.NewSink[int](t, left, 0)
+		simtest.NewSource(t, right, "consumer", producer, casty.AckLate())
+		simtest.Put(t, sink, 0)
+		w.CutAll(5 * time.Second)
+		w.Close(t, right)
+		source := simtest.NewSource(t, w.Node(t, "right"), "consumer", producer, casty.Window(1))
+		time.Sleep(10 * time.Second)
+		simtest.WantError(t, sink.Put(simtest.Within(t, time.Second), 1), context.DeadlineExceeded)
+		simtest.WantEqual(t, must(firstResult(t.Context(), source)), 0)
+	})
+}
+
+func TestProducersOfOneBehaviorShareNoBuffer(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		system, behavior := w.Node(t, "a"), casty.StreamProducer[int](1)
+		first, second := simtest.Spawn(t, system, "1", behavior), simtest.Spawn(t, system, "2", behavior)
+		simtest.Put(t, must(casty.GetSink(t.Context(), system, first)), 1)
+		simtest.NoError(t, must(casty.GetSink(t.Context(), system, second)).Put(simtest.Within(t, time.Second), 2))
+		simtest.NewReader(t, system, second).Gets(2)
+	})
+}
+
 // A KeepOpen loop is interrupted during the last element. The next loop gets the error given to Fail.
 func TestKeepOpenKeepsTheError(t *testing.T) {
 	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
@@ -262,7 +331,7 @@ func TestKeepOpenKeepsTheError(t *testing.T) {
 // When a consumer stops, elements may still wait for its loop. With KeepOpen, the loop gets them only if no other
 // consumer can. With AckLate, it always does.
 func TestLoopAfterItsConsumer(t *testing.T) {
-	waiting := []int{1, 2}
+	waiting := []int{2, 3}
 	for _, c := range []struct {
 		end, with string
 		option    casty.StreamOption
@@ -280,9 +349,10 @@ func TestLoopAfterItsConsumer(t *testing.T) {
 	} {
 		t.Run(c.end+" with "+c.with, func(t *testing.T) {
 			simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
-				sink, r := simtest.NewStream(t, left, right, 4, c.option)
-				simtest.Put(t, sink, 0, 1, 2)
-				r.Gets(0)
+				sink, producer := simtest.NewSink[int](t, left, 4)
+				simtest.Put(t, sink, 0, 1, 2, 3)
+				r := simtest.NewReader(t, right, producer, c.option)
+				r.Gets(0, 1) // the loop is in the middle of the second batch
 				synctest.Wait()
 				switch c.end {
 				case "stops":
@@ -291,7 +361,7 @@ func TestLoopAfterItsConsumer(t *testing.T) {
 				case "is replaced":
 					reconnect := w.Disconnect("right")
 					time.AfterFunc(10*time.Second, reconnect)
-					simtest.NewReader(t, left, r.Producer).Gets(0, 1, 2)
+					simtest.NewReader(t, left, r.Producer).Gets(0, 1, 2, 3)
 					time.Sleep(time.Minute)
 				case "gives up":
 					w.Disconnect("right")
@@ -341,11 +411,13 @@ func TestEveryRivalIsRefused(t *testing.T) {
 	})
 }
 
-// A rival stops while it waits, so its refusal comes back to the producer. That does not free the first consumer's place.
+// A rival's loop ends early, and another rival stops, so its refusal comes back to the producer. Neither of them cancels
+// the stream, or frees the first consumer's place.
 func TestStoppedRivalOustsNobody(t *testing.T) {
 	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
 		sink, first := simtest.NewStream(t, left, right, 1)
 		time.Sleep(500 * time.Millisecond) // between two reports of the first
+		firstResult(simtest.Within(t, 0), simtest.NewSource(t, right, "impatient", first.Producer))
 		rival := simtest.NewReader(t, right, first.Producer)
 		synctest.Wait() // until it has subscribed
 		casty.Stop(right, rival.Consumer)

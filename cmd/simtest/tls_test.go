@@ -52,6 +52,14 @@ func TestEachNodeHasItsOwnCertificate(t *testing.T) {
 	})
 }
 
+func TestTrustedCertificateOfAnotherHostIsRefused(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.UseTLS("right")
+		w.Node(t, "left")
+		wantUnverified(t, w.ConfigFor("client", []string{"left:1"}))
+	})
+}
+
 func TestVerifiedClientLearnsWhyItIsRefused(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
 		w.UseTLS("left")

@@ -114,6 +114,26 @@ func TestOutageWhenTheLoopEnds(t *testing.T) {
 	}
 }
 
+// The same advice holds for a loop that ends early: its consumer goes on trying to tell the producer.
+func TestOutageWhenTheLoopBreaks(t *testing.T) {
+	simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, producer := simtest.NewSink[int](t, left, 2)
+		simtest.Put(t, sink, 0, 1)
+		consumer := simtest.Spawn(t, right, "consumer", casty.StreamConsumer(producer, casty.KeepOpen()))
+		source := must(casty.GetSource(t.Context(), right, consumer))
+		synctest.Wait() // until both have arrived
+		w.CutAll(10 * time.Second)
+		for n := range source.All(t.Context()) {
+			if n == 1 {
+				break
+			}
+		}
+		<-consumer.Watch(context.Background(), right)
+		w.Close(t, right)
+		simtest.NewReader(t, left, producer).Gets(1)
+	})
+}
+
 // An actor can handle a message after its Ask has timed out.
 func TestAskIsHandledAfterItsDeadline(t *testing.T) {
 	simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
@@ -179,9 +199,12 @@ func TestSourceWithoutALoop(t *testing.T) {
 // An element that cannot be decoded ends the stream at both ends, even with KeepOpen.
 func TestUndecodableElementWithKeepOpen(t *testing.T) {
 	simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
-		sink, producer := simtest.NewSink[simtest.Fault](t, left, 1)
-		simtest.Put(t, sink, "decode")
-		simtest.NewReader(t, right, producer, casty.KeepOpen()).Ends(casty.ErrUnsendable)
+		sink, producer := simtest.NewSink[simtest.Fault](t, left, 2)
+		simtest.Put(t, sink, "good", "decode")
+		r := simtest.NewReader(t, right, producer, casty.KeepOpen())
+		synctest.Wait() // until both have arrived
+		r.Gets("good")
+		r.Ends(casty.ErrUnsendable)
 		simtest.WantError(t, sink.Complete(simtest.Within(t, time.Minute)), casty.ErrUnsendable)
 	})
 }
