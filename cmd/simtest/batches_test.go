@@ -41,6 +41,21 @@ func TestIdleStreamSendsOneReportPerHeartbeat(t *testing.T) {
 	})
 }
 
+// A loop over Batches demands more after each batch, so the stream never waits for a heartbeat.
+func TestBatchesNeedsNoHeartbeat(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		system := w.Node(t, "a")
+		sink, producer := simtest.NewSink[int](t, system, 0)
+		completed := simtest.PutAll(t, sink, 20)
+		simtest.Takes(t, 0, 0, func() {
+			for _, err := range simtest.NewSource(t, system, "consumer", producer, casty.Window(4)).Batches(t.Context()) {
+				simtest.NoError(t, err)
+			}
+			simtest.NoError(t, <-completed)
+		})
+	})
+}
+
 // Small elements travel in long batches. Large ones must travel alone, and then the batches grow again.
 func TestBatchesFitIntoMessages(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {

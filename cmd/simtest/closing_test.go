@@ -25,7 +25,11 @@ func TestClosedSystem(t *testing.T) {
 	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
 		ref := simtest.Spawn(t, right, "idle", simtest.Idle[simtest.Question[int]])
 		gone := ref.Watch(t.Context(), left)
+		waited := make(chan error, 1)
+		go func() { waited <- casty.WaitForMembers(t.Context(), left, 9) }()
+		synctest.Wait()
 		w.Close(t, left)
+		simtest.WantError(t, <-waited, casty.ErrClosed)
 		simtest.WantError(t, <-gone, casty.ErrClosed)
 		_, err := simtest.Ask(t.Context(), left, ref, 1)
 		simtest.WantError(t, err, casty.ErrClosed)

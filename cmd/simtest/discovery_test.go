@@ -171,18 +171,25 @@ func TestWaitForMembersCountsNodes(t *testing.T) {
 	})
 }
 
-// A seed that knows no other node leaves, and comes back.
+// A seed that knows no other node leaves, and comes back. A node finds it again, and so does a client.
 func TestSeedComesBack(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
 		seed := w.Node(t, "seed")
-		node, client := w.Node(t, "node", "seed:1"), w.Client(t, "client", "seed:1")
+		node := w.Node(t, "node", "seed:1")
 		simtest.NoError(t, casty.WaitForMembers(simtest.Within(t, 5*time.Second), node, 2))
 		w.Close(t, seed)
 		time.Sleep(5 * time.Second)
 		simtest.WantEqual(t, casty.Members(node), []string{"node:1"})
-		w.Node(t, "seed")
+		seed = w.Node(t, "seed")
 		simtest.NoError(t, casty.WaitForMembers(simtest.Within(t, 5*time.Second), node, 2))
-		simtest.NoError(t, casty.WaitForMembers(simtest.Within(t, 5*time.Second), client, 2))
+
+		w.Close(t, node)
+		client := w.Client(t, "client", "seed:1")
+		w.Close(t, seed)
+		time.Sleep(5 * time.Second)
+		simtest.WantEqual(t, len(casty.Members(client)), 0, "members")
+		w.Node(t, "seed")
+		simtest.NoError(t, casty.WaitForMembers(simtest.Within(t, 5*time.Second), client, 1))
 	})
 }
 

@@ -115,9 +115,11 @@ func TestConnectTriesForTenHeartbeats(t *testing.T) {
 func TestConnectWaitsForOtherNodesHalfOfTheTimeThatRemains(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
 		w.Node(t, "late")
-		w.Block(simnet.Route{To: "late"}, simnet.ErrNoAnswer)
 		w.Block(simnet.Route{To: "silent"}, simnet.ErrNoAnswer)
-		time.AfterFunc(time.Second, func() { w.Unblock(simnet.Route{To: "late"}) })
+		w.Config.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			time.Sleep(time.Second)
+			return w.Dialer("client")(ctx, address)
+		}
 		simtest.Takes(t, 1500*time.Millisecond, 1501*time.Millisecond, func() {
 			client := must(casty.Connect(simtest.Within(t, 2*time.Second), w.ConfigFor("client", []string{"late:1", "silent:1"})))
 			t.Cleanup(func() { client.Close() })

@@ -346,6 +346,7 @@ func TestLoopAfterItsConsumer(t *testing.T) {
 		{"gives up", "KeepOpen", casty.KeepOpen(), nil, casty.ErrUnreachable},
 		{"loses its producer", "AckLate", casty.AckLate(), waiting, casty.ErrStopped},
 		{"loses its producer", "KeepOpen", casty.KeepOpen(), waiting, casty.ErrStopped},
+		{"misses the farewell", "KeepOpen", casty.KeepOpen(), waiting, casty.ErrStopped},
 	} {
 		t.Run(c.end+" with "+c.with, func(t *testing.T) {
 			simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
@@ -369,6 +370,10 @@ func TestLoopAfterItsConsumer(t *testing.T) {
 				case "loses its producer":
 					casty.Stop(left, r.Producer)
 					time.Sleep(time.Second)
+				case "misses the farewell":
+					w.CutAll(5 * time.Second)
+					casty.Stop(left, r.Producer)
+					time.Sleep(10 * time.Second)
 				}
 				r.Gets(c.gets...)
 				r.Ends(c.want)
