@@ -343,6 +343,7 @@ func TestProcessFallsSilent(t *testing.T) {
 				r.Gets(0, 1)
 				actor := simtest.Spawn(t, right, "actor", simtest.Idle[simtest.Question[int]])
 				time.Sleep(5*time.Second + delay)
+				synctest.Wait() // until a report that is due now has arrived, as it would keep the next consumer out
 				w.Disconnect("right")
 
 				var noticing sync.WaitGroup
