@@ -245,13 +245,13 @@ func TestCancelledPutAndCompleteGiveTheCause(t *testing.T) {
 // Like Complete, Fail waits for a consumer, and ends the stream even if ctx is cancelled. A nil cause is an error, too.
 func TestFailIsLikeComplete(t *testing.T) {
 	for _, patience := range []time.Duration{0, time.Minute} {
-		for _, cause := range []error{errors.New("broken"), nil} {
+		for text, cause := range map[string]error{"broken": errors.New("broken"), "failed": nil} {
 			simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
 				sink, producer := simtest.NewSink[int](t, left, 0)
 				simtest.WantError(t, sink.Fail(simtest.Within(t, patience), cause), context.DeadlineExceeded)
 				simtest.WantError(t, sink.Fail(simtest.Within(t, patience), cause), casty.ErrCompleted)
 				_, err := simtest.Consume(t, right, producer)
-				simtest.WantError(t, err, nil)
+				simtest.WantError(t, err, nil, text)
 			})
 		}
 	}
