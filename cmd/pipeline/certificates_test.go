@@ -26,7 +26,8 @@ func certify(t *testing.T, dir, names string) (status int, output string) {
 func certified(t *testing.T) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	if status, output := certify(t, dir, "first"); status != 0 {
+	status, output := certify(t, dir, "first")
+	if status != 0 || filepath.IsAbs(strings.TrimPrefix(output, "-tls-ca ")) != filepath.IsAbs(dir) {
 		t.Fatal(output)
 	}
 	return dir

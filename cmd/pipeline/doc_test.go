@@ -138,9 +138,9 @@ func TestNodeRefusesClientWithoutCertificate(t *testing.T) {
 	dir := t.TempDir()
 	run := func(part, more string) *process {
 		args, _ := documented(t, part)
-		return start(t, "%s %s", strings.ReplaceAll(args, "certs/", dir+"/"), more)
+		return startIn(t, dir, "%s %s", args, more)
 	}
-	run("certificates", "-dir "+dir).exits(0)
+	run("certificates", "").exits(0)
 	node := run("node -nodes 1", "-address 127.0.0.1:0 -interval 5ms")
 	stranger := run("client -producers 1\n", "-seeds "+node.address())
 	stranger.exits(1)

@@ -38,8 +38,19 @@ type process struct {
 // start starts the command. Its arguments are words of one text, which may be a format.
 func start(t *testing.T, format string, args ...any) *process {
 	t.Helper()
+	return startIn(t, ".", format, args...)
+}
+
+// startIn starts the command in a directory. Name files relative to it, because its own path may contain spaces.
+func startIn(t *testing.T, dir, format string, args ...any) *process {
+	t.Helper()
+	binary, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
 	p := &process{t: t, stdout: newOutput(), stderr: newOutput(), exited: make(chan struct{})}
-	p.cmd = exec.Command(os.Args[0], strings.Fields(fmt.Sprintf(format, args...))...)
+	p.cmd = exec.Command(binary, strings.Fields(fmt.Sprintf(format, args...))...)
+	p.cmd.Dir = dir
 	p.cmd.Env = append(os.Environ(), "RUN_PIPELINE=1")
 	p.cmd.Stdout, p.cmd.Stderr = p.stdout, p.stderr
 	if err := p.cmd.Start(); err != nil {
@@ -64,14 +75,14 @@ func start(t *testing.T, format string, args ...any) *process {
 	return p
 }
 
-// startNodes starts a node for each sensor. The first is the seed of the others, and has the monitor.
-func startNodes(t *testing.T, flags string) (nodes []*process, seed string) {
+// startNodes starts a node for each sensor, in dir. The first is the seed of the others, and has the monitor.
+func startNodes(t *testing.T, dir, flags string) (nodes []*process, seed string) {
 	t.Helper()
-	first := start(t, "node -address 127.0.0.1:0 -sensor temp -alert-monitor %s", flags)
+	first := startIn(t, dir, "node -address 127.0.0.1:0 -sensor temp -alert-monitor %s", flags)
 	seed = first.address()
 	return []*process{first,
-		start(t, "node -address 127.0.0.1:0 -sensor humidity -seeds %s %s", seed, flags),
-		start(t, "node -address 127.0.0.1:0 -sensor pressure -seeds %s %s", seed, flags),
+		startIn(t, dir, "node -address 127.0.0.1:0 -sensor humidity -seeds %s %s", seed, flags),
+		startIn(t, dir, "node -address 127.0.0.1:0 -sensor pressure -seeds %s %s", seed, flags),
 	}, seed
 }
 

@@ -30,7 +30,7 @@ func TestInterrupt(t *testing.T) {
 
 func TestCancel(t *testing.T) {
 	t.Parallel()
-	nodes, seed := startNodes(t, "-interval 10ms -readings 1000000")
+	nodes, seed := startNodes(t, ".", "-interval 10ms -readings 1000000")
 	client := start(t, "client -cancel -seeds %s", seed)
 	for _, sensor := range sensors {
 		client.stdout.await(t, fmt.Sprintf("reading  %-8s    3", sensor))
