@@ -13,7 +13,7 @@ func TestMeasurements(t *testing.T) {
 		t.Skip("measures in real time")
 	}
 	program := filepath.Join(t.TempDir(), "bench.exe") // Windows needs the extension
-	if out, err := exec.Command("go", "build", "-o", program).CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-buildvcs=false", "-o", program).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for _, args := range [][]string{

@@ -19,7 +19,7 @@ func build(t *testing.T) (binary string) {
 		t.Skip("builds the program")
 	}
 	binary = filepath.Join(t.TempDir(), "hello.exe") // Windows needs the extension
-	if out, err := exec.Command("go", "build", "-o", binary, ".").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-buildvcs=false", "-o", binary, ".").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	return binary

@@ -22,6 +22,11 @@ func TestFindCheckout(t *testing.T) {
 
 	t.Chdir(t.TempDir())
 	os.WriteFile("stream.go", []byte("package other"), 0o600)
+	if found, err := findCheckout(trimmed); isCheckout(".") || err == nil && !isCheckout(found) {
+		t.Error("another project's stream.go counts as a checkout")
+	}
+
+	t.Chdir("/") // the temporary directory may be inside a checkout
 	if found, err := findCheckout(root); found != root {
 		t.Errorf("elsewhere, without -trimpath: %q, %v", found, err)
 	}
