@@ -16,11 +16,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"casty"
 	"casty/cmd/simnet"
+	"casty/cmd/simtest"
 )
 
 var errDiskFull = errors.New("the disk is full")
@@ -31,7 +31,7 @@ type simulation struct {
 }
 
 func simulate(t *testing.T, test func(*testing.T, simulation)) {
-	synctest.Test(t, func(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
 		network := simnet.New(1)
 		network.Set(simnet.Conditions{Latency: time.Millisecond})
 		test(t, simulation{t, network})
@@ -314,7 +314,7 @@ func TestServerFreesARequestThatIsNeverRead(t *testing.T) {
 }
 
 func TestOwnerStopsIfThereIsNoReply(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
 		system := casty.NewSystem(casty.Config{})
 		defer system.Close()
 		requests := make(chan Request, 1)

@@ -129,7 +129,10 @@ func TestCertificateIsRefused(t *testing.T) {
 func wantUnverified(t *testing.T, cfg casty.Config) {
 	t.Helper()
 	simtest.Takes(t, 0, time.Second, func() {
-		_, err := casty.Connect(t.Context(), cfg)
+		client, err := casty.Connect(t.Context(), cfg)
+		if err == nil {
+			client.Close()
+		}
 		simtest.WantError(t, err, nil, "has not been verified")
 	})
 }
