@@ -9,6 +9,7 @@ import (
 	"math/big"
 	"net/url"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -187,12 +188,33 @@ func TestSurprisesOfGob(t *testing.T) {
 			casty.ActorRef[int]
 			N int
 		}
+		type embedsMutex struct {
+			sync.Mutex
+			N int
+		}
 		sink, producer := simtest.NewSink[int](t, left, 0)
 		wantRefused(t, right, left, errors.New("an error"), "not registered")
 		wantRefused[any](t, right, left, unregistered{}, "not registered")
 		wantRefused(t, right, left, embedsRef{}, "embeds")
+		wantRefused(t, right, left, &embedsMutex{}, "sync.Mutex has no exported fields")
 		wantRefused(t, right, left, sink, "no exported fields")
 		wantRefused(t, right, left, simtest.NewSource(t, left, "consumer", producer), "no exported fields")
+	})
+}
+
+// Two types of the same name stand for two versions of a program.
+func TestRenamedFieldArrivesAsZero(t *testing.T) {
+	type reading struct{ Value, ID, Units int }
+	want := reading{ID: 1}
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		ref, arrived := simtest.Recorder[reading](t, right, "recorder")
+		type Base struct{ Value int }
+		type reading struct {
+			Base
+			ID, Unit int
+		}
+		simtest.ParseRef[reading](t, ref.Address().URI()).Tell(left, reading{Base{21}, 1, 2})
+		simtest.WantEqual(t, <-arrived, want)
 	})
 }
 
