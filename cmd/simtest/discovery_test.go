@@ -143,6 +143,20 @@ func TestActorUnderSeveralKeys(t *testing.T) {
 	})
 }
 
+// Deregister runs a moment after an actor has stopped. It often wins the race with Lookup, so this test has many rounds.
+func TestStoppedActorIsNotListed(t *testing.T) {
+	system := casty.NewSystem(casty.Config{Mailbox: 1})
+	defer system.Close()
+	for round := range 5000 {
+		ref := simtest.Spawn(t, system, "service", simtest.Idle[int])
+		simtest.NoError(t, casty.Register(system, simtest.Landmarks, ref))
+		gone := ref.Watch(t.Context(), system)
+		casty.Stop(system, ref)
+		<-gone
+		simtest.WantEqual(t, casty.Lookup(system, simtest.Landmarks).Instances, nil, "in round ", round)
+	}
+}
+
 func TestListingIsSortedByHostAndThenByName(t *testing.T) {
 	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
 		for name, node := range map[string]*casty.System{"a": right, "b": left, "c": right, "d": left, "e": left} {
