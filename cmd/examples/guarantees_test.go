@@ -722,3 +722,17 @@ func TestOnlyTheSensorSurvivesAKilledStage(t *testing.T) {
 		s.wantEnd(sensor, nil)
 	})
 }
+
+// Listings also ends when its system is closed, and the context has no cause then.
+func TestSearchInAClosedSystemFails(t *testing.T) {
+	system := casty.NewSystem(casty.Config{})
+	system.Close()
+	_, stage := find(t.Context(), system, celsiusKey)
+	_, request := askServer(t.Context(), system, Request{})
+	_, batches := findExporter(t.Context(), system)
+	for example, err := range map[string]error{"stage": stage, "request": request, "batches": batches} {
+		if !errors.Is(err, casty.ErrClosed) {
+			t.Errorf("%s: got %v, want ErrClosed", example, err)
+		}
+	}
+}

@@ -15,6 +15,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -130,7 +131,7 @@ func find[E any](ctx context.Context, system *casty.System, key streamKey[E]) (p
 			return listing.Instances[0].Ref, nil
 		}
 	}
-	return producerOf[E]{}, context.Cause(ctx)
+	return producerOf[E]{}, cmp.Or(context.Cause(ctx), casty.ErrClosed) // the two reasons for which Listings ends
 }
 
 // forEach calls handle for each element of the stream under key. If handle fails or ctx is cancelled, it cancels the
