@@ -333,6 +333,14 @@ func TestConsumerDemandsMoreAfterHalfAWindow(t *testing.T) {
 	})
 }
 
+func TestGrownWindowKeepsThePaceOfTheInitialOne(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		r, demand := playProducer(t, left, right, 256)
+		r.Gets(simtest.UpTo(129)...) // the loop is still busy with the last of these
+		simtest.WantEqual(t, demand(), 4096+128)
+	})
+}
+
 func TestFailKeeps1024Characters(t *testing.T) {
 	simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
 		sink, r := simtest.NewStream(t, left, right, 0)

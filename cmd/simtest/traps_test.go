@@ -5,6 +5,7 @@ package simtest_test
 import (
 	"context"
 	"slices"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -147,6 +148,77 @@ func TestAskIsHandledAfterItsDeadline(t *testing.T) {
 		_, err := simtest.Ask(simtest.Within(t, time.Second), left, slow, 7)
 		simtest.WantError(t, err, context.DeadlineExceeded)
 		simtest.Takes(t, time.Second, time.Second, func() { simtest.WantEqual(t, <-handled, 7) })
+	})
+}
+
+// A client has a seed in each of two clusters. If they have the same name, they merge, and stay so when it has left.
+func TestClientMergesClustersOfOneName(t *testing.T) {
+	for name, want := range map[string][]string{"live": {"a:1", "b:1"}, "staging": {"a:1"}} {
+		simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+			w.Config.Name = name
+			w.Node(t, "b")
+			w.Config.Name = "live"
+			a, client := w.Node(t, "a"), w.Client(t, "client", "a:1", "b:1")
+			time.Sleep(3 * time.Second)
+			w.Close(t, client)
+			time.Sleep(5 * time.Minute)
+			simtest.WantEqual(t, casty.Members(a), want, "when the name of b is ", name)
+		})
+	}
+}
+
+// A router forwards a client's questions to a node that has just joined. The first reply is lost, and Ask is not told.
+func TestNewNodeCannotReplyToAClientAtOnce(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		old, client := w.Node(t, "old"), w.Client(t, "client", "old:1")
+		time.Sleep(1100 * time.Millisecond) // just after a heartbeat
+		worker := simtest.Spawn(t, w.Node(t, "new", "old:1"), "worker", simtest.Echo[int])
+		router := simtest.Spawn(t, old, "router", func(self *casty.Actor[simtest.Question[int]]) {
+			for question := range self.Messages() {
+				worker.Tell(self, question)
+			}
+		})
+		_, err := simtest.Ask(simtest.Within(t, time.Second), client, router, 1)
+		simtest.WantError(t, err, context.DeadlineExceeded)
+		simtest.WantEcho(t, client, router, 2) // a heartbeat has passed
+	})
+}
+
+// An instance in another process stays listed for a while after it has stopped, or after its process has died.
+func TestListedInstanceMayBeGone(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		key := casty.NewServiceKey[simtest.Question[int]]("echo")
+		askFirstListed := func() error {
+			_, err := simtest.Ask(t.Context(), left, casty.Lookup(left, key).Instances[0].Ref, 1)
+			return err
+		}
+		first := simtest.Spawn(t, right, "first", casty.Discoverable(key, simtest.Echo[int]))
+		simtest.Spawn(t, right, "second", casty.Discoverable(key, simtest.Echo[int]))
+		time.Sleep(1500 * time.Millisecond)
+		casty.Stop(right, first)
+		synctest.Wait()
+		simtest.WantError(t, askFirstListed(), casty.ErrStopped)
+		time.Sleep(time.Second)
+		w.Disconnect("right")
+		simtest.WantError(t, askFirstListed(), casty.ErrUnreachable)
+	})
+}
+
+// A closing node accepts connections until its last actor has stopped, but it no longer answers a new client.
+func TestClosingNodeAcceptsConnections(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		node := w.Node(t, "node")
+		simtest.Spawn(t, node, "slow", func(*casty.Actor[int]) { time.Sleep(time.Minute) })
+		go node.Close()
+		synctest.Wait()
+		_, err := casty.Connect(t.Context(), w.ConfigFor("client", []string{"node:1"}))
+		simtest.WantError(t, err, context.DeadlineExceeded)
+		conn, err := w.Dialer("probe")(t.Context(), "node:1")
+		simtest.NoError(t, err)
+		conn.Close()
+		time.Sleep(time.Minute)
+		_, err = w.Dialer("probe")(t.Context(), "node:1")
+		simtest.WantError(t, err, syscall.ECONNREFUSED)
 	})
 }
 
