@@ -35,10 +35,10 @@ func TestExercises(t *testing.T) {
 	skipUnlessNamed(t)
 	blocks := regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$")
 	sections := strings.Split(readFile(t, "README.md"), "\n## ")
-	if len(sections) != 9 {
-		t.Fatalf("README.md has %d sections, want an introduction, six exercises and two more", len(sections))
+	if len(sections) != 10 {
+		t.Fatalf("README.md has %d sections, want an introduction, seven exercises and two more", len(sections))
 	}
-	for _, section := range sections[1:7] {
+	for _, section := range sections[1:8] {
 		number, _, _ := strings.Cut(section, ".")
 		t.Run(number, func(t *testing.T) {
 			t.Parallel()

@@ -1,12 +1,12 @@
 // Steps builds a reactive stream over the network, one problem at a time. It uses only the standard library. "The
 // package" in its comments is casty, which does the same with more care.
 //
-//	go run ./cmd/steps             runs all five steps
+//	go run ./cmd/steps             runs all six steps
 //	go run ./cmd/steps 3           runs one
 //	go run ./cmd/steps -trace 2    also prints each message, and marks the lost ones
 //
-// Each step sends the alphabet to a slow consumer, and prints what has arrived. Read step1.go to step5.go in order.
-// At its end, main.go has two helpers for steps 3 to 5. Afterwards, try the six exercises in cmd/steps/README.md.
+// Each step sends the alphabet to a consumer, and prints what has arrived. Read step1.go to step6.go in order.
+// At its end, main.go has two helpers for steps 3 to 6. Afterwards, try the seven exercises in cmd/steps/README.md.
 package main
 
 import (
@@ -31,12 +31,15 @@ var steps = []struct {
 		"A broken connection is only a few more lost messages."},
 	{"The consumer knows only one node and a service's name. After the stream, the producer's node closes.", step5,
 		"Discovery needs no new idea: whatever matters is repeated at every heartbeat."},
+	{"A client without a port consumes the letters, and streams the vowels back. In a second run, connections carry both directions.", step6,
+		"Nodes can answer over the connections that a client has dialled, so it can both consume and produce."},
 }
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
 
 // run runs the step that args names, or all steps, and returns the exit status.
 func run(args []string, stdout, stderr io.Writer) int {
+	const usage = "usage: steps [-trace] [number]"
 	first, last := 1, len(steps)
 	rest := args
 	if len(args) > 0 && (args[0] == "-trace" || args[0] == "--trace") {
@@ -44,11 +47,14 @@ func run(args []string, stdout, stderr io.Writer) int {
 		trace.SetOutput(stdout)
 		defer trace.SetOutput(io.Discard)
 	}
+	if len(rest) > 0 && (rest[0] == "-h" || rest[0] == "-help" || rest[0] == "--help") {
+		fmt.Fprintln(stdout, usage)
+		return 0
+	}
 	if len(rest) > 0 {
 		n, err := strconv.Atoi(rest[0])
 		if err != nil || n < first || n > last || len(rest) > 1 {
-			fmt.Fprintf(stderr, "steps: got %q; want one number from 1 to %d, or none for all steps\n", args, last)
-			fmt.Fprintln(stderr, "usage: steps [-trace] [number]")
+			fmt.Fprintf(stderr, "steps: got %q; want one number from 1 to %d, or none for all steps\n%s\n", args, last, usage)
 			return 2
 		}
 		first, last = n, n

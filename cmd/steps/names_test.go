@@ -51,7 +51,7 @@ func receiverPrefix(f *ast.FuncDecl) string {
 func TestStepsPointIntoThePackage(t *testing.T) {
 	names := namesIn(t, "casty.go", "stream.go", "remote.go", "receptionist.go", "client.go")
 	inBrackets := regexp.MustCompile(` \[([\w.]+)\]`)
-	for _, path := range []string{"step1.go", "step2.go", "step3.go", "step4.go", "step5.go"} {
+	for _, path := range []string{"step1.go", "step2.go", "step3.go", "step4.go", "step5.go", "step6.go"} {
 		text := readFile(t, path)
 		if !strings.HasSuffix(text, "].\n") {
 			t.Errorf("%s does not end with functions of the package", path)
@@ -68,8 +68,8 @@ func TestStepsPointIntoThePackage(t *testing.T) {
 func TestREADMEPointsIntoThePackage(t *testing.T) {
 	readme := readFile(t, "README.md")
 	places := regexp.MustCompile(`(?s)\*\*In the package\*\*.*?\n\n`).FindAllString(readme, -1)
-	if len(places) != 6 {
-		t.Errorf("%d answers point into the package, want 6", len(places))
+	if len(places) != 7 {
+		t.Errorf("%d answers point into the package, want 7", len(places))
 	}
 	_, table, _ := strings.Cut(readme, "| section |\n|---|---|---|\n")
 	for _, row := range strings.Split(strings.TrimSuffix(table, " |\n"), " |\n") {

@@ -34,7 +34,7 @@ func init() {
 	}
 }
 
-// A node is a system that others can dial. The nodes here share a process, but talk only over TCP.
+// A node is a system with a network. The nodes here share a process, but talk only over TCP.
 type node struct {
 	*system
 	outboxes sync.Map     // a chan envelope for each host
@@ -70,34 +70,33 @@ func (n *node) send(to ref, msg any) {
 	}
 }
 
-// keepWriting dials again after a connection has failed. Such failures are normal, so it logs only other errors.
+// keepWriting dials a host, and dials again when the connection has failed. Answers come over another connection.
 func (n *node) keepWriting(host string, outbox <-chan envelope) {
 	for n.ctx.Err() == nil {
-		if err := n.write(host, outbox); err != nil && !errors.As(err, new(net.Error)) {
-			log.Print(err)
+		if conn, err := new(net.Dialer).DialContext(n.ctx, "tcp", host); err == nil {
+			write(n.ctx, conn, outbox)
 		}
 		time.Sleep(moment)
 	}
 }
 
-// write dials a host, and writes until the connection breaks. In the package, one connection serves both directions.
-func (n *node) write(host string, outbox <-chan envelope) error {
-	conn, err := new(net.Dialer).DialContext(n.ctx, "tcp", host)
-	if err != nil {
-		return err
-	}
+// write sends the messages from an outbox until the connection breaks. That is normal, so it logs only other errors.
+func write(ctx context.Context, conn net.Conn, outbox <-chan envelope) {
 	defer conn.Close()
-	unregister := context.AfterFunc(n.ctx, func() { conn.Close() }) // interrupts Encode when the node closes
+	unregister := context.AfterFunc(ctx, func() { conn.Close() }) // interrupts Encode when the node closes
 	defer unregister()
 	encoder := gob.NewEncoder(conn)
 	for {
 		select {
 		case e := <-outbox:
 			if err := encoder.Encode(e); err != nil {
-				return err
+				if !errors.As(err, new(net.Error)) {
+					log.Print(err)
+				}
+				return
 			}
-		case <-n.ctx.Done():
-			return nil
+		case <-ctx.Done():
+			return
 		}
 	}
 }

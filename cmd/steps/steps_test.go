@@ -38,6 +38,8 @@ func TestAllSteps(t *testing.T) {
 		all,
 		all + cut,
 		all + cut + `\. The closed node is unlisted\.`,
+		"first nothing, as left lists the client but the client lists nobody, then " +
+			all + " at the client and aeiou at the monitor",
 	} {
 		want += fmt.Sprintf(`Step %d\. .+\n  Arrived: %s\n  .+\n`, i+1, arrived)
 	}
@@ -63,10 +65,19 @@ func TestOneStep(t *testing.T) {
 }
 
 func TestBadArguments(t *testing.T) {
-	bad := [][]string{{"0"}, {"6"}, {"-1"}, {"two"}, {""}, {"-h"}, {"1", "2"}, {"-trace", "6"}, {"3", "-trace"}}
+	bad := [][]string{{"0"}, {"7"}, {"-1"}, {"two"}, {""}, {"-x"}, {"1", "2"}, {"-trace", "7"}, {"3", "-trace"}}
 	for _, args := range bad {
 		status, stdout, stderr := runSteps(args...)
-		if status != 2 || stdout != "" || !strings.Contains(stderr, "from 1 to 5") {
+		if status != 2 || stdout != "" || !strings.Contains(stderr, "from 1 to 6") {
+			t.Errorf("%q: status %d, output %q, error %q", args, status, stdout, stderr)
+		}
+	}
+}
+
+func TestHelp(t *testing.T) {
+	for _, args := range [][]string{{"-h"}, {"-help"}, {"--help"}, {"-trace", "-h"}} {
+		status, stdout, stderr := runSteps(args...)
+		if status != 0 || stdout != "usage: steps [-trace] [number]\n" || stderr != "" {
 			t.Errorf("%q: status %d, output %q, error %q", args, status, stdout, stderr)
 		}
 	}

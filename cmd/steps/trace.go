@@ -14,11 +14,15 @@ import (
 var (
 	trace     = log.New(io.Discard, "  ", 0)
 	nodeNames sync.Map // by host
+	events    sync.Map // the texts of those that the current run has had
 	tcpHost   = regexp.MustCompile(`127\.0\.0\.1:\d+`)
+	aside     = regexp.MustCompile(`unlists|(left|right) \w+ (left|right)|client lists client`)
 )
 
-// traceNames gives nodes the names that the trace prints in place of their random ports.
+// traceNames begins a run. It gives nodes the names that the trace prints in place of their random ports.
 func traceNames(nodes map[string]*node) {
+	nodeNames.Clear()
+	events.Clear()
 	for name, n := range nodes {
 		nodeNames.Store(n.host, name)
 	}
@@ -30,6 +34,15 @@ func named(text string) string {
 		name, _ := nodeNames.LoadOrStore(host, host)
 		return name.(string)
 	})
+}
+
+// traceEvent prints a line that is marked with ==. In a run with a client, it leaves out the repeats and the asides.
+func traceEvent(format string, args ...any) {
+	text := named(fmt.Sprintf(format, args...))
+	_, isRepeat := events.LoadOrStore(text, true)
+	if _, hasClient := nodeNames.Load("client"); !hasClient || (!isRepeat && !aside.MatchString(text)) {
+		trace.Print("== ", text)
+	}
 }
 
 // traceArrival must be called before the message is in the mailbox, or the answer could be printed first.

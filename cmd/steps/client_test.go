@@ -1,0 +1,72 @@
+package main
+
+// This file tests the parts of step 6 in simulated time.
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// talkTo lets n talk over a new connection. It reads n's half of the handshake, and returns the other end.
+func talkTo(t *testing.T, n *node) net.Conn {
+	ours, theirs := net.Pipe()
+	n.running.Go(func() { n.talk(theirs) })
+	var host string
+	if _, err := fmt.Fscanln(ours, &host); err != nil || host != n.host {
+		t.Fatalf("the handshake says %q, with the error %v", host, err)
+	}
+	return ours
+}
+
+func TestWriterEndsWithItsConnection(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		n := newTwoWay("left")
+		defer n.close()
+		conn := talkTo(t, n)
+		fmt.Fprintln(conn, "client")
+		conn.Close()
+		synctest.Wait()
+		n.tell(ref{"client", "consumer"}, StreamCompleted{})
+		synctest.Wait()
+		if len(n.outboxFor("client")) != 1 {
+			t.Error("the message does not wait for the next connection")
+		}
+	})
+}
+
+func TestSilentPeerDoesNotHoldUpClose(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		n := newTwoWay("left")
+		defer talkTo(t, n).Close()
+		closed := make(chan struct{})
+		go func() {
+			n.close()
+			close(closed)
+		}()
+		select {
+		case <-closed:
+		case <-time.After(heartbeat):
+			t.Error("close waits for the peer's half of the handshake")
+		}
+	})
+}
+
+func TestOfferIsRepeatedWhileTheMonitorIsListed(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		client, d, monitor := newTwoWay("client"), new(directory), ref{"right", "monitor"}
+		var told []ref
+		client.tell = func(to ref, _ any) { told = append(told, to) }
+		client.running.Go(func() { keepOffering(client, d, ref{"client", "producer"}) })
+		time.Sleep(5*heartbeat + heartbeat/2)
+		d.Store("right", map[string]ref{"monitor": monitor})
+		time.Sleep(2 * heartbeat)
+		client.close()
+		if !slices.Equal(told, []ref{monitor, monitor}) {
+			t.Errorf("the offers go to %v, want two to the monitor", told)
+		}
+	})
+}
