@@ -24,15 +24,15 @@ func talkTo(t *testing.T, n *node) net.Conn {
 
 func TestWriterEndsWithItsConnection(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		n := newTwoWay("left")
+		n := newClient("here")
 		defer n.close()
 		conn := talkTo(t, n)
-		fmt.Fprintln(conn, "client")
+		fmt.Fprintln(conn, "peer")
 		conn.Close()
 		synctest.Wait()
-		n.tell(ref{"client", "consumer"}, StreamCompleted{})
+		n.tell(ref{"peer", "consumer"}, StreamCompleted{})
 		synctest.Wait()
-		if len(n.outboxFor("client")) != 1 {
+		if outbox, _ := n.outboxes.Load("peer"); len(outbox.(chan envelope)) != 1 {
 			t.Error("the message does not wait for the next connection")
 		}
 	})
@@ -40,7 +40,7 @@ func TestWriterEndsWithItsConnection(t *testing.T) {
 
 func TestSilentPeerDoesNotHoldUpClose(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		n := newTwoWay("left")
+		n := newClient("here")
 		defer talkTo(t, n).Close()
 		closed := make(chan struct{})
 		go func() {
@@ -57,7 +57,7 @@ func TestSilentPeerDoesNotHoldUpClose(t *testing.T) {
 
 func TestOfferIsRepeatedWhileTheMonitorIsListed(t *testing.T) {
 	simulate(t, func(t *testing.T) {
-		client, d, monitor := newTwoWay("client"), new(directory), ref{"right", "monitor"}
+		client, d, monitor := newClient("client"), new(directory), ref{"right", "monitor"}
 		var told []ref
 		client.tell = func(to ref, _ any) { told = append(told, to) }
 		client.running.Go(func() { keepOffering(client, d, ref{"client", "producer"}) })

@@ -2,17 +2,19 @@ package main
 
 // Step 6: a client, which streams back.
 //
-// So far, every process had a port. But a laptop behind a firewall can only dial. Such a process is called a client.
+// So far, every node had a port. But a laptop behind a firewall can only dial. Such a process is called a client.
 // With the connections of step 4, its messages arrive, but nobody can answer them, because that would need a dial.
 //
 // TCP carries data both ways, though. So now each end of a connection first says who it is, and then sends what it has
-// for the other, whichever of them has dialled. The actors stay as they are, and so do the cuts. The client consumes
-// the letters, and streams the vowels back to a second node, where an actor called the monitor spawns their consumer:
+// for the other, whichever of them has dialled. The actors stay as they are, and so do the cuts.
+//
+// The client consumes the letters, and streams the vowels back. Their consumer will need the producer's ref, so the
+// client sends that ref to a service on the node right. This service, called the monitor, then spawns the consumer:
 //
 //	left: producer ══ letters ══ client: consumer → source → keepVowels → sink → producer ══ vowels ══ right: consumer
 //
-// Here, two nodes that dial each other have two connections, so one message can overtake another. The package keeps
-// only one. And its clients are not members of the cluster, so no announcement lists them among its Members.
+// Here, two nodes that dial each other keep two connections, which can reorder messages, though step 3 copes with that.
+// The package keeps one. It also names only nodes as the Members in an announcement, while this step names clients, too.
 
 import (
 	"context"
@@ -25,25 +27,21 @@ import (
 	"time"
 )
 
-// newTwoWay returns a node without a port, which is a client. A client's host is only a name, so dialling it fails.
-func newTwoWay(host string) *node {
-	n := &node{system: newSystem(host)}
-	n.tell = func(to ref, msg any) {
-		if to.Host != n.host {
-			n.outboxFor(to.Host) // if send had to create the outbox, it would start the keepWriting of step 4
-		}
-		n.send(to, msg)
-	}
-	return n
+// newClient returns a client. It borrows the type node, but has no port: its host is only a name, so dialling it fails.
+func newClient(name string) *node {
+	client := &node{system: newSystem(name)}
+	client.tell = client.sendTwoWay
+	return client
 }
 
-// startTwoWay returns the same with a port. It is like startNode, but calls talk in place of read.
-func startTwoWay() *node {
+// startTwoWayNode is like startNode, but uses sendTwoWay in place of send, and talk in place of read.
+func startTwoWayNode() *node {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		log.Fatal(err)
 	}
-	n := newTwoWay(listener.Addr().String())
+	n := &node{system: newSystem(listener.Addr().String())}
+	n.tell = n.sendTwoWay
 	context.AfterFunc(n.ctx, func() { listener.Close() })
 	n.running.Go(func() {
 		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
@@ -53,13 +51,13 @@ func startTwoWay() *node {
 	return n
 }
 
-// outboxFor returns the outbox for a host. Messages wait there for a connection, which either end may dial.
-func (n *node) outboxFor(host string) chan envelope {
-	entry, existed := n.outboxes.LoadOrStore(host, make(chan envelope, mailboxSize))
-	if !existed {
-		n.running.Go(func() { n.keepTalking(host) })
+// sendTwoWay is like send, but for a new outbox it starts keepTalking in place of keepWriting.
+func (n *node) sendTwoWay(to ref, msg any) {
+	_, existed := n.outboxes.LoadOrStore(to.Host, make(chan envelope, mailboxSize))
+	if !existed && to.Host != n.host {
+		n.running.Go(func() { n.keepTalking(to.Host) })
 	}
-	return entry.(chan envelope)
+	n.send(to, msg) // finds that the outbox exists, and puts the message into it
 }
 
 // keepTalking dials again even if it has nothing to send, because a client receives nothing until it has dialled.
@@ -76,12 +74,13 @@ func (n *node) keepTalking(host string) {
 // talk uses a connection in both directions, until it breaks. Both ends call it.
 func (n *node) talk(conn net.Conn) {
 	ctx, hangUp := context.WithCancel(n.ctx)
-	defer hangUp()                                  // ends write, which would otherwise take one more message, and lose it
-	context.AfterFunc(ctx, func() { conn.Close() }) // interrupts Fscanln when the node closes
+	context.AfterFunc(ctx, func() { conn.Close() }) // interrupts Fscanln if the node closes
+	defer hangUp()                                  // stops write, below, or it would take one more message and lose it
 	fmt.Fprintln(conn, n.host)                      // the handshake: each end says who it is
 	var peer string
-	if _, err := fmt.Fscanln(conn, &peer); err == nil {
-		n.running.Go(func() { write(ctx, conn, n.outboxFor(peer)) })
+	if _, err := fmt.Fscanln(conn, &peer); err == nil { // reads one line, and nothing beyond it
+		outbox, _ := n.outboxes.LoadOrStore(peer, make(chan envelope, mailboxSize))
+		n.running.Go(func() { write(ctx, conn, outbox.(chan envelope)) })
 		n.read(conn)
 	}
 }
@@ -148,33 +147,34 @@ func streamThrough(left, client, right *node) string {
 	atLeft := spawnReceptionist(left.system, left.host, map[string]ref{"letters": spawnProducer(left.system)})
 	atClient := spawnReceptionist(client.system, left.host, nil)
 
-	var letters ref
-	if !eventually(func() bool { letters = atClient.lookup("letters"); return letters != ref{} }) {
-		isHeard := eventually(func() bool { _, listed := atLeft.Load(client.host); return listed })
-		if isHeard && len(maps.Collect(atClient.Range)) == 0 {
+	var letterProducer ref
+	if !eventually(func() bool { letterProducer = atClient.lookup("letters"); return letterProducer != ref{} }) {
+		// The first run ends here. Check the reason: the client's announcements arrive, but it gets none.
+		leftListsClient := eventually(func() bool { _, listed := atLeft.Load(client.host); return listed })
+		if leftListsClient && len(maps.Collect(atClient.Range)) == 0 {
 			return "nothing, as left lists the client but the client lists nobody"
 		}
 		return "nothing"
 	}
-	traceEvent("client finds the letters at %v", letters)
-	client.spawn("consumer", func(self *actor) { consume(self, letters, source) })
-	producer := client.spawn("producer", func(self *actor) { produce(self, sink) })
-	client.running.Go(func() { keepOffering(client, atClient, producer) })
-	var got string
-	client.running.Go(func() { got = keepVowels(client.ctx, source, sink) })
+	traceEvent("client finds the letters at %v", letterProducer)
+	client.spawn("consumer", func(self *actor) { consume(self, letterProducer, source) })
+	vowelProducer := client.spawn("producer", func(self *actor) { produce(self, sink) })
+	client.running.Go(func() { keepOffering(client, atClient, vowelProducer) })
+	var letters string
+	client.running.Go(func() { letters = keepVowels(client.ctx, source, sink) })
 	vowels := readSlowly(monitorSource)
 	client.close() // waits for keepVowels
-	return got + " at the client and " + vowels + " at the monitor"
+	return letters + " at the client and " + vowels + " at the monitor"
 }
 
 func step6() (string, bool) {
 	trace.Print("== first run: a connection carries one direction, as in step 4")
-	client := &node{system: newSystem("client")}
+	client := newClient("client")
 	client.tell = client.send
 	first := streamThrough(startNode(), client, startNode())
 	trace.Print("== the first run ends with ", first)
 	trace.Print("== second run: a connection carries both directions")
-	second := streamThrough(startTwoWay(), newTwoWay("client"), startTwoWay())
+	second := streamThrough(startTwoWayNode(), newClient("client"), startTwoWayNode())
 	trace.Print("== the second run ends with ", second)
 	hasAll := second == alphabet+" at the client and aeiou at the monitor"
 	return "first " + first + ", then " + second, strings.HasSuffix(first, "the client lists nobody") && hasAll
