@@ -5,6 +5,7 @@ package simtest_test
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -154,6 +155,23 @@ func TestStoppedActorIsNotListed(t *testing.T) {
 		casty.Stop(system, ref)
 		<-gone
 		simtest.WantEqual(t, casty.Lookup(system, simtest.Landmarks).Instances, nil, "in round ", round)
+	}
+}
+
+// Once a ref without an incarnation is no longer listed, the next actor of that name can register it, and stays listed.
+func TestUnlistedNameCanBeRegisteredAgain(t *testing.T) {
+	system := casty.NewSystem(casty.Config{Mailbox: 1})
+	defer system.Close()
+	instances := func() int { return len(casty.Lookup(system, simtest.Landmarks).Instances) }
+	for round := range 1000 {
+		byName := simtest.ParseRef[int](t, simtest.Spawn(t, system, "service", simtest.Idle[int]).String())
+		simtest.NoError(t, casty.Register(system, simtest.Landmarks, byName))
+		runtime.Gosched() // lets a late Deregister of the last round run
+		simtest.WantEqual(t, instances(), 1, "in round ", round)
+		casty.Stop(system, byName)
+		for instances() > 0 {
+			runtime.Gosched()
+		}
 	}
 }
 
