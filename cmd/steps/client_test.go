@@ -3,6 +3,8 @@ package main
 // This file tests the parts of step 6 in simulated time.
 
 import (
+	"bytes"
+	"encoding/gob"
 	"fmt"
 	"net"
 	"slices"
@@ -20,6 +22,28 @@ func talkTo(t *testing.T, n *node) net.Conn {
 		t.Fatalf("the handshake says %q, with the error %v", host, err)
 	}
 	return ours
+}
+
+// TCP can hand over the peer's half of the handshake and its first message in one piece.
+func TestHandshakeLeavesTheFirstMessage(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		n := newClient("here")
+		defer n.close()
+		var got any
+		receiver := n.spawn("receiver", func(self *actor) {
+			for got = range self.messages {
+			}
+		})
+		data := bytes.NewBufferString("peer\n")
+		if err := gob.NewEncoder(data).Encode(envelope{receiver, StreamCompleted{7}}); err != nil {
+			t.Fatal(err)
+		}
+		talkTo(t, n).Write(data.Bytes())
+		synctest.Wait()
+		if got != (StreamCompleted{7}) {
+			t.Errorf("got %v, want the message that follows the handshake", got)
+		}
+	})
 }
 
 func TestWriterEndsWithItsConnection(t *testing.T) {

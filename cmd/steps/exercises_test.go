@@ -60,6 +60,22 @@ func TestExercises(t *testing.T) {
 		})
 	}
 	t.Run("breakpoint", testBreakpoint)
+	t.Run("failed accept", testFailedAccept)
+}
+
+// testFailedAccept checks that both kinds of node end the program with the cause, if they cannot accept a connection.
+func testFailedAccept(t *testing.T) {
+	t.Parallel()
+	for _, step := range []string{"4", "6"} {
+		module := copySteps(t)
+		applyDiff(t, module, "@@ step"+step+`.go @@
++	listener.(*net.TCPListener).SetDeadline(time.Now())
+ 	n := &node{system: newSystem(listener.Addr().String())}
+`)
+		if output, ok := runIn(t, module, "go run ./cmd/steps "+step, ""); ok || !strings.Contains(output, "accept tcp") {
+			t.Errorf("step %s does not fail with the error of Accept:\n%s", step, output)
+		}
+	}
 }
 
 // testBreakpoint checks that the steps go on after a pause that is longer than their patience, as at a breakpoint.
