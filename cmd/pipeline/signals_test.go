@@ -96,5 +96,20 @@ func TestBreakIt(t *testing.T) {
 	client.signal(syscall.SIGINT)
 	client.exits(130)
 	client.stdout.await(t, "client   is leaving the rest to the next client")
-	awaitReading(run("/tmp/pipeline client", seeds), sensors[1], 1)
+	killed := run("/tmp/pipeline client", seeds)
+	awaitReading(killed, sensors[1], 1)
+
+	awaitNewAlert := func(predecessor *process) { // for a reading of temp that only a later client can have shown
+		last := slices.Max(shown(predecessor, sensors[0]))
+		upcoming := anomalies(t, last+20)[len(anomalies(t, last)):]
+		temp.stdout.await(t, fmt.Sprintf("alert    %-8s %4d", sensors[0], upcoming[0]))
+	}
+	awaitNewAlert(client)
+	killed.signal(syscall.SIGKILL)
+	temp.stdout.await(t, "monitor  has given up on a silent client")
+	run("/tmp/pipeline client", seeds)
+	awaitNewAlert(killed)
+	if n := strings.Count(temp.stdout.String(), "\nmonitor "); n != 1 {
+		t.Errorf("the monitor has reported %d clients, but only one was killed", n)
+	}
 }
