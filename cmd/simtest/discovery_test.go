@@ -5,7 +5,7 @@ package simtest_test
 import (
 	"context"
 	"fmt"
-	"runtime"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -144,35 +144,29 @@ func TestActorUnderSeveralKeys(t *testing.T) {
 	})
 }
 
-// Deregister runs a moment after an actor has stopped. It often wins the race with Lookup, so this test has many rounds.
-func TestStoppedActorIsNotListed(t *testing.T) {
-	system := casty.NewSystem(casty.Config{Mailbox: 1})
-	defer system.Close()
-	for round := range 5000 {
-		ref := simtest.Spawn(t, system, "service", simtest.Idle[int])
-		simtest.NoError(t, casty.Register(system, simtest.Landmarks, ref))
-		gone := ref.Watch(t.Context(), system)
-		casty.Stop(system, ref)
-		<-gone
-		simtest.WantEqual(t, casty.Lookup(system, simtest.Landmarks).Instances, nil, "in round ", round)
-	}
+// A logFunc is a writer for a log, which calls a function for each record.
+type logFunc func()
+
+func (f logFunc) Write(p []byte) (int, error) {
+	f()
+	return len(p), nil
 }
 
-// Once a ref without an incarnation is no longer listed, the next actor of that name can register it, and stays listed.
-func TestUnlistedNameCanBeRegisteredAgain(t *testing.T) {
-	system := casty.NewSystem(casty.Config{Mailbox: 1})
-	defer system.Close()
-	instances := func() int { return len(casty.Lookup(system, simtest.Landmarks).Instances) }
-	for round := range 1000 {
-		byName := simtest.ParseRef[int](t, simtest.Spawn(t, system, "service", simtest.Idle[int]).String())
-		simtest.NoError(t, casty.Register(system, simtest.Landmarks, byName))
-		runtime.Gosched() // lets a late Deregister of the last round run
-		simtest.WantEqual(t, instances(), 1, "in round ", round)
-		casty.Stop(system, byName)
-		for instances() > 0 {
-			runtime.Gosched()
-		}
-	}
+// Deregister runs a moment after an actor has stopped. In between, Lookup leaves the actor out, unless its ref has no
+// incarnation: a program could then register that ref for the next actor too early. The warning about an unread message
+// comes at just that moment.
+func TestLookupBetweenStopAndDeregister(t *testing.T) {
+	var system *casty.System
+	var listed []casty.ServiceInstance[int]
+	lookUp := logFunc(func() { listed = casty.Lookup(system, simtest.Landmarks).Instances })
+	system = casty.NewSystem(casty.Config{Logger: slog.New(slog.NewTextHandler(lookUp, nil))})
+	ref := simtest.Spawn(t, system, "service", simtest.Idle[int])
+	byName := simtest.ParseRef[int](t, ref.String())
+	simtest.NoError(t, casty.Register(system, simtest.Landmarks, ref))
+	simtest.NoError(t, casty.Register(system, simtest.Landmarks, byName))
+	ref.Tell(system, 1)
+	simtest.NoError(t, system.Close())
+	simtest.WantEqual(t, listed, []casty.ServiceInstance[int]{{Ref: byName, Node: system.Address()}})
 }
 
 func TestListingIsSortedByHostAndThenByName(t *testing.T) {

@@ -60,6 +60,17 @@ func TestTrustedCertificateOfAnotherHostIsRefused(t *testing.T) {
 	})
 }
 
+// A client checks the name that it has dialled, so the host in the node's Address is not enough.
+func TestCertificateMustNameTheLoadBalancer(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.UseTLS("left", "named-balancer")
+		w.Node(t, "left")
+		resolve(w, "client", func(string) string { return "left:1" })
+		wantUnverified(t, w.ConfigFor("client", []string{"other-balancer:1"}))
+		w.Client(t, "client", "named-balancer:1") // ends the test if Connect fails
+	})
+}
+
 func TestVerifiedClientLearnsWhyItIsRefused(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
 		w.UseTLS("left")

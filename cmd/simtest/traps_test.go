@@ -4,7 +4,10 @@ package simtest_test
 
 import (
 	"context"
+	"errors"
+	"net"
 	"slices"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -204,14 +207,68 @@ func TestListedInstanceMayBeGone(t *testing.T) {
 	})
 }
 
+// A client streams twice under one key, and still lists the first producer, which has completed.
+func TestNextListingHasTheNextProducer(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		node, client := w.Node(t, "node"), w.Client(t, "client", "node:1")
+		key, stale := casty.NewServiceKey[casty.StreamProducerMsg[int]]("numbers"), 0
+		for range 2 {
+			sink, producer := simtest.NewSink[int](t, node, 1)
+			simtest.NoError(t, casty.Register(node, key, producer))
+			completed := simtest.PutAll(t, sink, 3)
+			var got []int
+			var err error
+			for listing := range casty.Listings(simtest.Within(t, time.Minute), client, key) {
+				if len(listing.Instances) == 0 {
+					continue
+				}
+				if got, err = simtest.Consume(t, client, listing.Instances[0].Ref); !errors.Is(err, casty.ErrCannotResume) {
+					break
+				}
+				stale++
+			}
+			simtest.NoError(t, err)
+			simtest.WantEqual(t, got, simtest.UpTo(3))
+			simtest.NoError(t, <-completed)
+		}
+		simtest.WantEqual(t, stale, 1, "listings that are out of date")
+	})
+}
+
+// A connWithoutDeadlines is like a connection through SSH.
+type connWithoutDeadlines struct{ net.Conn }
+
+func (connWithoutDeadlines) SetReadDeadline(time.Time) error  { return errors.ErrUnsupported }
+func (connWithoutDeadlines) SetWriteDeadline(time.Time) error { return errors.ErrUnsupported }
+
+func TestConnectionNeedsDeadlines(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.Node(t, "node")
+		w.Config.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			conn, err := w.Dialer("client")(ctx, address)
+			return connWithoutDeadlines{conn}, err
+		}
+		client, err := casty.Connect(t.Context(), w.ConfigFor("client", []string{"node:1"}))
+		if err == nil {
+			client.Close()
+		}
+		simtest.WantError(t, err, context.DeadlineExceeded)
+	})
+}
+
 // A closing node accepts connections until its last actor has stopped, but it no longer answers a new client.
 func TestClosingNodeAcceptsConnections(t *testing.T) {
 	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
 		node := w.Node(t, "node")
 		simtest.Spawn(t, node, "slow", func(*casty.Actor[int]) { time.Sleep(time.Minute) })
-		go node.Close()
+		var closing sync.WaitGroup
+		closing.Go(func() { node.Close() })
+		defer closing.Wait() // the cleanup's Close would wait for a mutex, which stops simulated time
 		synctest.Wait()
-		_, err := casty.Connect(t.Context(), w.ConfigFor("client", []string{"node:1"}))
+		client, err := casty.Connect(t.Context(), w.ConfigFor("client", []string{"node:1"}))
+		if err == nil {
+			client.Close()
+		}
 		simtest.WantError(t, err, context.DeadlineExceeded)
 		conn, err := w.Dialer("probe")(t.Context(), "node:1")
 		simtest.NoError(t, err)
