@@ -98,6 +98,7 @@ func TestBreakIt(t *testing.T) {
 	client.stdout.await(t, "client   is leaving the rest to the next client")
 	killed := run("/tmp/pipeline client", seeds)
 	awaitReading(killed, sensors[1], 1)
+	killed.stdout.await(t, "reading  temp")
 
 	awaitNewAlert := func(predecessor *process) { // for a reading of temp that only a later client can have shown
 		last := slices.Max(shown(predecessor, sensors[0]))
