@@ -93,7 +93,7 @@ func putAlphabet(s *system) <-chan rune {
 }
 
 // readSlowly returns the letters from a source. It gives up if none has come for a long time. It measures that time in
-// short waits, so that a pause in a debugger counts as only one of them.
+// short waits, so that a pause, in a debugger or in the output of -trace, counts as only one of them.
 func readSlowly(source <-chan rune) (got string) {
 	for waits := 0; waits < patience; waits++ {
 		select {
@@ -105,6 +105,7 @@ func readSlowly(source <-chan rune) (got string) {
 			waits = 0
 			time.Sleep(moment)
 		case <-time.After(moment):
+			waitForTrace()
 		}
 	}
 	return got + stuck
