@@ -141,7 +141,8 @@ func applyDiff(t *testing.T, module, diff string) {
 func checkConsole(t *testing.T, module, console, varying string) {
 	for _, transcript := range strings.Split("\n"+strings.TrimSuffix(console, "\n"), "\n$ ")[1:] {
 		lines := strings.Split(transcript, "\n")
-		command, shown := lines[0], lines[1:]
+		command, _, _ := strings.Cut(lines[0], " | grep ") // the lines are looked for in the whole output
+		shown := lines[1:]
 		mustFail := slices.Contains(shown, "exit status 1") || slices.Contains(shown, "FAIL")
 		for _, flags := range []string{"", "", "", "-race", "-race"} {
 			output, ok := runIn(t, module, command, flags)

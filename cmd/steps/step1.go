@@ -46,7 +46,10 @@ func newSystem(host string) *system {
 func (s *system) spawn(name string, behavior func(self *actor)) ref {
 	self := &actor{s, ref{s.host, name}, make(chan any, mailboxSize)}
 	s.actors.Store(name, self)
-	s.running.Go(func() { behavior(self) })
+	s.running.Go(func() {
+		behavior(self)
+		traceStop(self) // prints that it has stopped, if you run the step with -trace
+	})
 	return self.ref
 }
 
@@ -54,7 +57,7 @@ func (s *system) spawn(name string, behavior func(self *actor)) ref {
 // sender waited instead, two actors could wait for each other forever. And a mailbox without a limit would fill memory.
 func (s *system) deliver(to ref, msg any) {
 	if receiver, ok := s.actors.Load(to.Name); ok {
-		traceArrival(to, msg) // prints it, if you run the step with -trace
+		traceArrival(to, msg) // prints the message, with -trace
 		select {
 		case receiver.(*actor).mailbox <- msg:
 		default:
@@ -71,6 +74,7 @@ func (s *system) close() {
 
 func step1() (got string, asExpected bool) {
 	s := newSystem("here")
+	defer s.close()
 	pushed := make(chan struct{})
 	consumer := s.spawn("consumer", func(self *actor) {
 		<-pushed // this consumer is so slow that the producer has finished before it begins
@@ -85,7 +89,7 @@ func step1() (got string, asExpected bool) {
 		}
 		close(pushed)
 	})
-	s.close() // these two ignore the request to stop, so this waits until they have finished
+	s.running.Wait() // until both actors have finished
 	return got, len(got) < len(alphabet)
 }
 
