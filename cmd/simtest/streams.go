@@ -91,12 +91,16 @@ func (r Reader[E]) Gets(want ...E) {
 	}
 }
 
-// Ends checks that the loop ends now, with an error unless want is nil.
+// Ends checks that the loop ends now, with a zero element and an error unless want is nil.
 func (r Reader[E]) Ends(want error, texts ...string) {
 	r.t.Helper()
 	got, err, more := r.next()
 	if want != nil {
 		WantError(r.t, err, want, texts...)
+		var zero E
+		if got != zero {
+			r.t.Errorf("got %v with the error, want a zero element", got)
+		}
 		got, err, more = r.next()
 	}
 	if more {

@@ -94,6 +94,20 @@ func TestPlainClientAtATLSListener(t *testing.T) {
 	})
 }
 
+// The node's certificate does not name the host that is dialled. Its own ServerName does not help, but the client's does.
+func TestServerNameOfTheDialler(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.UseTLS("cluster")
+		w.Config.TLS.ServerName = "cluster"
+		w.Node(t, "left")
+		cfg := w.ConfigFor("client", []string{"left:1"})
+		must(casty.Connect(t.Context(), cfg)).Close()
+		cfg.TLS = cfg.TLS.Clone()
+		cfg.TLS.ServerName = ""
+		wantUnverified(t, cfg)
+	})
+}
+
 // Connect fails at once if either side cannot verify the other.
 func TestCertificateIsRefused(t *testing.T) {
 	for _, c := range []struct {
