@@ -33,6 +33,8 @@ func consume(ctx context.Context, address string) {
 	client := must(casty.Connect(ctx, casty.Config{Seeds: []string{address}}))
 	for listing := range casty.Listings(ctx, client, greetings) { // now, and after each change
 		if len(listing.Instances) > 0 {
+			// If this process is killed, greetings that have arrived but are not yet printed can be lost. If you give
+			// StreamConsumer the option casty.AckLate(), the next consumer gets them, but some greetings may repeat.
 			consumer := must(casty.Spawn(client, "reader", casty.StreamConsumer(listing.Instances[0].Ref)))
 			for greeting, err := range must(casty.GetSource(ctx, client, consumer)).All(ctx) {
 				check(err)
