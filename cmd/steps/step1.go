@@ -48,7 +48,7 @@ func (s *system) spawn(name string, behavior func(self *actor)) ref {
 	s.actors.Store(name, self)
 	s.running.Go(func() {
 		behavior(self)
-		traceStop(self) // prints that it has stopped, if you run the step with -trace
+		traceStop(self) // if you run the step with -trace, this prints that the actor has stopped by itself
 	})
 	return self.ref
 }
