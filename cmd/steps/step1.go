@@ -48,7 +48,7 @@ func (s *system) spawn(name string, behavior func(self *actor)) ref {
 	s.actors.Store(name, self)
 	s.running.Go(func() {
 		behavior(self)
-		traceStop(self) // if you run the step with -trace, this prints that the actor has stopped by itself
+		traceStop(self) // with -trace, prints that the actor has stopped, unless its system is closing
 	})
 	return self.ref
 }
@@ -57,7 +57,7 @@ func (s *system) spawn(name string, behavior func(self *actor)) ref {
 // sender waited instead, two actors could wait for each other forever. And a mailbox without a limit would fill memory.
 func (s *system) deliver(to ref, msg any) {
 	if receiver, ok := s.actors.Load(to.Name); ok {
-		traceArrival(to, msg) // prints the message, with -trace
+		traceArrival(to, msg) // prints it, if you run the step with -trace
 		select {
 		case receiver.(*actor).mailbox <- msg:
 		default:
@@ -89,7 +89,7 @@ func step1() (got string, asExpected bool) {
 		}
 		close(pushed)
 	})
-	s.running.Wait() // until both actors have finished
+	s.running.Wait() // both actors stop by themselves, and the trace shows that only before close
 	return got, len(got) < len(alphabet)
 }
 
