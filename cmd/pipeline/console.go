@@ -41,6 +41,22 @@ func (c *console) print(text string) {
 	}
 }
 
+// await waits for a condition that only puts the output in order, and reports whether it has become true. It gives up
+// after about three seconds, because a change to the program can make the condition impossible. It measures that time
+// in short waits, so that a pause in the output, as by a pager or Ctrl-S, counts as only one of them.
+func (c *console) await(condition func() bool) bool {
+	for range 3000 {
+		c.mu.Lock() // waits while the output is paused
+		isTrue := condition()
+		c.mu.Unlock()
+		if isTrue {
+			return true
+		}
+		time.Sleep(time.Millisecond)
+	}
+	return false
+}
+
 // shorten cuts text to a number of characters.
 func shorten(text string, most int) string {
 	if runes := []rune(text); len(runes) > most {

@@ -33,11 +33,12 @@ type program struct {
 	buffer  int           // how many readings a sensor's sink holds
 	longPut time.Duration // a Put that waits for this long is reported
 
-	started atomic.Bool  // a node has started
-	pushed  atomic.Int64 // the readings that the sensors have put into streams
-	waiting atomic.Int64 // the sensors that are waiting in a long Put
-	alerts  atomic.Int64 // the alerts that the monitor has received
-	shown   sync.Map     // by sensor: the Seq of the last reading that the client has shown
+	started   atomic.Bool  // a node has started
+	pushed    atomic.Int64 // the readings that the sensors have put into streams
+	waiting   atomic.Int64 // the sensors that are waiting in a long Put
+	alerts    atomic.Int64 // the alerts that the monitor has received
+	shown     sync.Map     // by sensor: the Seq of the last reading that the client has shown
+	unordered atomic.Bool  // alerts no longer wait for their readings
 }
 
 // A usageError is a mistake in the command line.

@@ -41,7 +41,7 @@ func (p *program) watchPut(sensor Sensor, put func() bool) bool {
 }
 
 // showBackPressure makes the client busy for a moment. When it has five readings from each sensor, it
-// takes no more until every sensor is waiting in Put. That is bound to happen, because each has more
+// takes no more until every sensor is waiting in Put. That happens as long as each has more
 // readings left than its buffer and the client's window can hold.
 func (p *program) showBackPressure(ctx context.Context, client *supervisor) {
 	p.buffer, client.window, p.longPut = 2, 2, 200*time.Millisecond
@@ -52,11 +52,13 @@ func (p *program) showBackPressure(ctx context.Context, client *supervisor) {
 		if reading.Seq != 5 {
 			return
 		}
-		if int(stopped.Add(1)) == len(sensors) {
-			p.out.say("client", "is busy for a moment, and stops asking for readings")
-			for int(p.waiting.Load()) < len(sensors) && ctx.Err() == nil {
-				pause(ctx, 10*time.Millisecond)
+		if int(stopped.Add(1)) < len(sensors) {
+			if !p.out.await(func() bool { return int(stopped.Load()) >= len(sensors) || busy.Err() != nil }) {
+				ready() // a loop has not come this far, so the others go on, and the client is never busy
 			}
+		} else if busy.Err() == nil {
+			p.out.say("client", "is busy for a moment, and stops asking for readings")
+			p.out.await(func() bool { return int(p.waiting.Load()) >= len(sensors) || ctx.Err() != nil })
 			pause(ctx, 700*time.Millisecond) // long enough to be seen
 			p.out.say("client", "is ready again, so the sensors can go on")
 			ready()
