@@ -26,7 +26,7 @@ var varying = map[string]string{
 	"2": `Arrived: [a-z]* \.\.\. stuck`,
 	"3": `Arrived: [a-y]* \.\.\. stuck`,
 	"4": `Arrived: first "abcde[f-y]* \.\.\. stuck", second " \.\.\. stuck"`,
-	"5": `Arrived: ` + alphabet + `, though \d+ connections were cut\. The closed node stays listed\.`,
+	"5": `Arrived: ` + alphabet + `, though \d+ connections were cut\.`,
 }
 
 // TestExercises follows README.md. It applies each exercise's diff blocks to a copy of the steps, and runs the commands
@@ -61,6 +61,35 @@ func TestExercises(t *testing.T) {
 	}
 	t.Run("breakpoint", testBreakpoint)
 	t.Run("failed accept", testFailedAccept)
+	t.Run("deadlock", testDeadlock)
+	t.Run("second provider", testSecondProvider)
+}
+
+// testDeadlock checks the advice of the introduction, with a sender that waits for room in the mailbox.
+func testDeadlock(t *testing.T) {
+	t.Setenv("CGO_ENABLED", "0")
+	module := copySteps(t)
+	applyDiff(t, module, `@@ step1.go @@
+-		default:
+-			traceOverflow(msg)
+`)
+	output, _ := runIn(t, module, "go run ./cmd/steps 1", "")
+	if !regexp.MustCompile(`(?s)deadlock!.*\.deliver\([^\n]*\n[^\n]*step1\.go:\d+`).MatchString(output) {
+		t.Errorf("Go does not say where the producer waits:\n%s", output)
+	}
+}
+
+// testSecondProvider checks that step 5 notices that the closed node is unlisted, though the seed has letters, too.
+func testSecondProvider(t *testing.T) {
+	t.Parallel()
+	module := copySteps(t)
+	applyDiff(t, module, `@@ step5.go @@
+-	spawnReceptionist(seed.system, seed.host, nil) // the seed is an ordinary node, here without services
++	spawnReceptionist(seed.system, seed.host, map[string]ref{"letters": spawnProducer(seed.system)})
+`)
+	if output, _ := runIn(t, module, "go run ./cmd/steps 5", ""); !strings.Contains(output, "The closed node is unlisted.") {
+		t.Error(output)
+	}
 }
 
 // testFailedAccept checks that both kinds of node end the program with the cause, if they cannot accept a connection.

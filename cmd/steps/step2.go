@@ -67,8 +67,12 @@ func consumeByCount(self *actor, producer ref, source chan<- rune) {
 	for msg := range self.messages {
 		switch msg := msg.(type) {
 		case rune:
-			source <- msg
-			self.tell(producer, request{self.ref, 1})
+			select {
+			case source <- msg:
+				self.tell(producer, request{self.ref, 1})
+			case <-self.ctx.Done():
+				return
+			}
 		case completed:
 			close(source)
 			return
