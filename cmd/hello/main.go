@@ -19,7 +19,7 @@ func produce(ctx context.Context, address string) {
 	node := must(casty.StartNode(casty.Config{Address: address}))
 	producer := must(casty.Spawn(node, "greeter", casty.Discoverable(greetings, casty.StreamProducer[string](2))))
 	sink := must(casty.GetSink(ctx, node, producer))
-	fmt.Println("waiting at", address, "for a consumer")
+	fmt.Println("waiting at", node.Address(), "for a consumer")
 	for n := range 5 {
 		check(sink.Put(ctx, fmt.Sprint("hello ", n))) // waits while the buffer, of 2, is full
 		fmt.Println("put hello", n)
@@ -59,10 +59,11 @@ func main() {
 		flag.Usage()
 		os.Exit(2)
 	}
+	// The ten minutes limit the whole run, even if the stream is healthy. For a longer stream, remove the timeout.
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
 	run(ctx, *address)
-	check(ctx.Err()) // if the other process has not come in ten minutes
+	check(ctx.Err()) // if the time has run out
 }
 
 func must[T any](value T, err error) T { check(err); return value }

@@ -47,6 +47,21 @@ func TestHello(t *testing.T) {
 	}
 }
 
+// With port 0, the producer prints the port that it has got, and a consumer finds it there.
+func TestAnyPort(t *testing.T) {
+	binary := build(t)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	producer := start(ctx, t, binary, "produce", "-address", "127.0.0.1:0")
+	line, _ := producer.out.ReadString('\n')
+	var address string
+	if _, err := fmt.Sscanf(line, "waiting at %s", &address); err != nil || strings.HasSuffix(address, ":0") {
+		t.Fatalf("the producer says %q", line)
+	}
+	start(ctx, t, binary, "consume", "-address", address).prints(t, "", output("consume", address))
+	producer.prints(t, line, output("produce", address))
+}
+
 type process struct {
 	*exec.Cmd
 	out *bufio.Reader
