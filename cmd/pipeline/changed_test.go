@@ -65,6 +65,16 @@ func TestChangedRunNamesTheCause(t *testing.T) {
 	}
 }
 
+// A node in a process of its own also ends with its sensor's error, though it has the monitor.
+func TestChangedNodeNamesTheCause(t *testing.T) {
+	t.Parallel()
+	out, status := runChanged(t, "node.go", "sink.Put(ctx, reading)", `func(any) error { return context.DeadlineExceeded }(reading)`,
+		"node", "-address", "127.0.0.1:0", "-nodes", "1", "-interval", "0", "-alert-monitor")
+	if status != 1 || !strings.HasSuffix(out, "pipeline: context deadline exceeded\n") {
+		t.Errorf("exit status %d, and:\n%s", status, out)
+	}
+}
+
 func TestDefaultsFollowTheSensors(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{"node", "client"} {

@@ -15,6 +15,7 @@ type nodeConfig struct {
 	readings iter.Seq[SensorReading]
 	monitor  func(Alert)          // handles the alerts of clients; nil if this node has no monitor
 	lost     func()               // is called when the monitor gives up on a silent client
+	fail     func(error)          // ends the run, if the monitor or the sensor beside it fails
 	started  func(address string) // is called as soon as others can dial the node
 }
 
