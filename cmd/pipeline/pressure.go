@@ -46,21 +46,21 @@ func (p *program) watchPut(sensor Sensor, put func() bool) bool {
 func (p *program) showBackPressure(ctx context.Context, client *supervisor) {
 	p.buffer, client.window, p.longPut = 2, 2, 200*time.Millisecond
 	busy, ready := context.WithCancel(ctx)
-	var stopped atomic.Int64 // the loops that have had five readings
+	var stopped atomic.Int64  // the loops that have had five readings
+	var calledOff atomic.Bool // a loop has not come that far in time, so the others have gone on
 	client.show = func(reading SensorReading) {
 		p.showReading(reading)
 		if reading.Seq != 5 {
 			return
 		}
-		if int(stopped.Add(1)) < len(sensors) {
-			if !p.out.await(func() bool { return int(stopped.Load()) >= len(sensors) || busy.Err() != nil }) {
-				ready() // a loop has not come this far, so the others go on, and the client is never busy
-			}
-		} else if busy.Err() == nil {
+		if int(stopped.Add(1)) == len(sensors) && !calledOff.Load() {
 			p.out.say("client", "is busy for a moment, and stops asking for readings")
 			p.out.await(func() bool { return int(p.waiting.Load()) >= len(sensors) || ctx.Err() != nil })
 			pause(ctx, 700*time.Millisecond) // long enough to be seen
 			p.out.say("client", "is ready again, so the sensors can go on")
+			ready()
+		} else if !p.out.await(func() bool { return int(stopped.Load()) >= len(sensors) || busy.Err() != nil }) {
+			calledOff.Store(true)
 			ready()
 		}
 		<-busy.Done()
