@@ -41,8 +41,9 @@ func (p *program) watchPut(sensor Sensor, put func() bool) bool {
 }
 
 // showBackPressure makes the client busy for a moment. When it has five readings from each sensor, it
-// takes no more until every sensor is waiting in Put. That happens as long as each has more
-// readings left than its buffer and the client's window can hold.
+// takes no more until every sensor is waiting in Put. That soon happens, because each has more
+// readings left than its buffer and the client's window can hold. If you change that, the client goes on
+// after a few seconds.
 func (p *program) showBackPressure(ctx context.Context, client *supervisor) {
 	p.buffer, client.window, p.longPut = 2, 2, 200*time.Millisecond
 	busy, ready := context.WithCancel(ctx)
