@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -91,5 +92,28 @@ func TestCancellingClientDeliversAlerts(t *testing.T) {
 	}
 	if want := anomalies(t, 90); !slices.Equal(alerts, want) {
 		t.Errorf("alerts %v, want %v", alerts, want)
+	}
+}
+
+// A watcher is an output that is called with each write.
+type watcher func(text string)
+
+func (w watcher) Write(p []byte) (int, error) {
+	w(string(p))
+	return len(p), nil
+}
+
+// A run that is interrupted just before it compares its counts does not report success.
+func TestInterruptionAfterTheTable(t *testing.T) {
+	t.Parallel()
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	out := watcher(func(text string) {
+		if strings.Contains(text, "connections were cut") {
+			interrupt()
+		}
+	})
+	if status := run(ctx, []string{"-cut", "1h", "-readings", "2"}, out, io.Discard); status != 130 {
+		t.Errorf("exit status %d, want 130", status)
 	}
 }
