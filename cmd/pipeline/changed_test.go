@@ -48,6 +48,8 @@ func TestChangedRunNamesTheCause(t *testing.T) {
 			"0", "humidity ended: too humid: fog\n"},
 		{"the monitor fails", "monitor.go", "handle(alert)", `handle(alert); return errors.New("no ink")`,
 			"0", "pipeline: no ink\n"},
+		{"the monitor's own error wraps one of casty's", "monitor.go", "handle(alert)",
+			`handle(alert); return fmt.Errorf("no ink: casty: %w", casty.ErrWrongType)`, "0", "pipeline: no ink: casty: wrong type\n"},
 		{"the monitor's sensor fails", "node.go", put, `if reading.Sensor == "temp" { return context.DeadlineExceeded }; ` + put,
 			"0", "pipeline: context deadline exceeded\n"},
 		{"only one loop runs", "client.go", "range sensors {", "range sensors[:1] {",

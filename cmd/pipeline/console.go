@@ -26,6 +26,18 @@ func (c *console) say(subject, format string, args ...any) {
 	c.print(shorten(fmt.Sprintf("%-8s %s", subject, fmt.Sprintf(format, args...)), columns))
 }
 
+// sayInFull is like say, but continues a long text on further lines instead of cutting it off.
+func (c *console) sayInFull(subject, text string) {
+	lines, line := "", fmt.Sprintf("%-8s", subject)
+	for word := range strings.FieldsSeq(text) {
+		if len(line)+1+len(word) > columns {
+			lines, line = lines+line+"\n", strings.Repeat(" ", 8)
+		}
+		line += " " + word
+	}
+	c.print(lines + line)
+}
+
 // print prints one or more lines. It removes control characters, as peers can send any text.
 func (c *console) print(text string) {
 	text = strings.Map(func(r rune) rune {

@@ -45,7 +45,7 @@ func interruptAt(t *testing.T, seed string, seq int) (context.Context, superviso
 func TestInterruptedClientDeliversAlerts(t *testing.T) {
 	t.Parallel()
 	node, alerts := startSensor(t), make(chan int, 60)
-	if _, err := spawnMonitor(t.Context(), node, func(alert Alert) { alerts <- alert.Reading.Seq }, func(error) {}); err != nil {
+	if _, err := spawnMonitor(t.Context(), node, func(alert Alert) { alerts <- alert.Reading.Seq }, func(AlertsRef, error) {}); err != nil {
 		t.Fatal(err)
 	}
 	var got []int
