@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"log/slog"
@@ -16,6 +17,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"casty"
@@ -36,6 +38,14 @@ func simulate(t *testing.T, test func(*testing.T, simulation)) {
 		network.Set(simnet.Conditions{Latency: time.Millisecond})
 		test(t, simulation{t, network})
 	})
+}
+
+// simulateOften repeats a test of an interrupted producer. A wrong call of Complete races with the producer's stop, so
+// the consumer sees it in only about half of the runs.
+func simulateOften(t *testing.T, test func(*testing.T, simulation)) {
+	for range 30 {
+		simulate(t, test)
+	}
 }
 
 func (s simulation) config(host string, seeds ...string) casty.Config {
@@ -68,16 +78,30 @@ func (s simulation) start(host string, main func(context.Context, casty.Config) 
 	return task
 }
 
-// wantEnd checks that a task ends within ten minutes, with the given error or with nil.
-func (s simulation) wantEnd(task *task, want error) {
+// wait checks that a task ends within ten minutes, and returns its error.
+func (s simulation) wait(task *task) error {
 	s.t.Helper()
 	select {
 	case <-task.done:
 	case <-time.After(10 * time.Minute):
 		s.t.Fatal("the process has not ended")
 	}
-	if !errors.Is(task.err, want) {
-		s.t.Fatalf("the process has returned %v, want %v", task.err, want)
+	return task.err
+}
+
+// wantEnd checks that a task ends with the given error, or with nil.
+func (s simulation) wantEnd(task *task, want error) {
+	s.t.Helper()
+	if err := s.wait(task); !errors.Is(err, want) {
+		s.t.Fatalf("the process has returned %v, want %v", err, want)
+	}
+}
+
+// wantFailure checks that a consumer ends with the cause that was given to Fail, which sends only its text.
+func (s simulation) wantFailure(consumer *task, cause error) {
+	s.t.Helper()
+	if err := s.wait(consumer); err == nil || !strings.HasSuffix(err.Error(), cause.Error()) {
+		s.t.Fatalf("the process has returned %v, want an error that ends with %q", err, cause)
 	}
 }
 
@@ -362,6 +386,55 @@ func TestDownloadOutlastsItsServer(t *testing.T) {
 	})
 }
 
+// A failedCommand is the output of a command, whose failure shows only when Close waits for it.
+type failedCommand struct{ io.Reader }
+
+func (failedCommand) Close() error { return errDiskFull }
+
+func TestDownloadFailsIfTheReaderFailsInClose(t *testing.T) {
+	for output, want := range map[io.Reader]error{
+		strings.NewReader("half"):             errDiskFull,
+		iotest.ErrReader(io.ErrUnexpectedEOF): io.ErrUnexpectedEOF, // Close does not hide an earlier error
+	} {
+		simulate(t, func(t *testing.T, s simulation) {
+			server := s.startServer(func(context.Context, string, int64) (io.ReadCloser, error) {
+				return failedCommand{output}, nil
+			})
+			s.wantFailure(s.startDownload(filepath.Join(t.TempDir(), "copy")), want)
+			server.cancel()
+			s.wantEnd(server, nil)
+		})
+	}
+}
+
+// An outage makes the server cancel a request. Its reader stops with io.EOF, but only when the client is back.
+func TestDownloadResumesIfACancelledReaderJustEnds(t *testing.T) {
+	const original = "one half, and the other"
+	simulateOften(t, func(t *testing.T, s simulation) {
+		s.startServer(func(ctx context.Context, _ string, offset int64) (io.ReadCloser, error) {
+			if offset > 0 {
+				return io.NopCloser(strings.NewReader(original[offset:])), nil
+			}
+			reader, writer := io.Pipe()
+			go func() {
+				defer writer.Close()
+				io.WriteString(writer, original[:len(original)/2])
+				<-ctx.Done()
+				time.Sleep(10 * time.Second)
+			}()
+			return reader, nil
+		})
+		path := filepath.Join(t.TempDir(), "copy")
+		client := s.startDownload(path)
+		time.Sleep(3 * time.Second)
+		s.isolate("client", 6*time.Second)
+		s.wantEnd(client, nil)
+		copied, err := os.ReadFile(path)
+		simtest.NoError(t, err)
+		simtest.WantEqual(t, string(copied), original)
+	})
+}
+
 // ---- workers
 
 func (s simulation) startQueue(streams, from, to int) (*task, chan<- Job) {
@@ -636,28 +709,72 @@ func TestImporterLearnsThatTheExportHasFailed(t *testing.T) {
 		exporter := s.startExporter(300, io.ErrUnexpectedEOF)
 		importer := s.startImporter("importer", store)
 		s.wantEnd(exporter, io.ErrUnexpectedEOF)
-		<-importer.done
-		if importer.err == nil || !strings.HasSuffix(importer.err.Error(), io.ErrUnexpectedEOF.Error()) {
-			t.Errorf("the importer has returned %v", importer.err)
-		}
+		s.wantFailure(importer, io.ErrUnexpectedEOF)
 		wantEachOnce(t, store, 300)
+	})
+}
+
+func TestImporterFailsIfInterruptedRowsJustEnd(t *testing.T) {
+	simulateOften(t, func(t *testing.T, s simulation) {
+		exporter := s.start("exporter", func(ctx context.Context, cfg casty.Config) error {
+			return exportRows(ctx, cfg, func(yield func(Row, error) bool) {
+				if yield(Row{}, nil) {
+					<-ctx.Done()
+				}
+			})
+		})
+		store := newTally()
+		importer := s.startImporter("importer", store)
+		time.Sleep(3 * time.Second)
+		exporter.cancel()
+		s.wantEnd(exporter, context.Canceled)
+		s.wantEnd(importer, casty.ErrStopped)
+		wantEachOnce(t, store, 1)
 	})
 }
 
 // ---- stage
 
+// startChain starts a sensor that calls read, a converter, and a display that takes every reading.
+func (s simulation) startChain(read func(context.Context) (Celsius, error)) (sensor, converter, last *task) {
+	sensor = s.start("sensor", func(ctx context.Context, cfg casty.Config) error { return measure(ctx, cfg, read) })
+	converter = s.start("converter", convert, "sensor")
+	last = s.start("display", func(ctx context.Context, cfg casty.Config) error {
+		return display(ctx, cfg, func(Fahrenheit) error { return nil })
+	}, "converter")
+	return sensor, converter, last
+}
+
+func TestDisplayFailsIfInterruptedReadingsJustEnd(t *testing.T) {
+	simulateOften(t, func(t *testing.T, s simulation) {
+		sensor, converter, last := s.startChain(func(ctx context.Context) (Celsius, error) {
+			<-ctx.Done()
+			return 0, io.EOF
+		})
+		time.Sleep(3 * time.Second)
+		sensor.cancel()
+		s.wantEnd(sensor, context.Canceled)
+		s.wantEnd(converter, casty.ErrStopped)
+		s.wantFailure(last, converter.err)
+	})
+}
+
+func TestWrappedEOFIsAFailure(t *testing.T) {
+	simulate(t, func(t *testing.T, s simulation) {
+		hungUp := fmt.Errorf("get a reading: %w", io.EOF)
+		sensor, converter, last := s.startChain(func(context.Context) (Celsius, error) { return 0, hungUp })
+		s.wantFailure(last, hungUp)
+		s.wantFailure(converter, hungUp)
+		s.wantEnd(sensor, hungUp)
+	})
+}
+
 func TestCancellationOutlastsABrokenConnection(t *testing.T) {
 	simulate(t, func(t *testing.T, s simulation) {
-		s.start("sensor", func(ctx context.Context, cfg casty.Config) error {
-			return measure(ctx, cfg, func(ctx context.Context) (Celsius, error) {
-				<-ctx.Done()
-				return 0, ctx.Err()
-			})
+		_, converter, last := s.startChain(func(ctx context.Context) (Celsius, error) {
+			<-ctx.Done()
+			return 0, ctx.Err()
 		})
-		converter := s.start("converter", convert, "sensor")
-		last := s.start("display", func(ctx context.Context, cfg casty.Config) error {
-			return display(ctx, cfg, func(Fahrenheit) error { return nil })
-		}, "converter")
 		time.Sleep(5 * time.Second)
 		time.AfterFunc(time.Second, last.cancel)
 		s.isolate("display", 10*time.Second)
