@@ -3,8 +3,12 @@ package simtest_test
 // What the log must say, and what it must not mention.
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"io"
 	"log/slog"
+	"net"
 	"regexp"
 	"strings"
 	"sync"
@@ -149,6 +153,68 @@ func TestSeedIsAwayBriefly(t *testing.T) {
 			w.Unblock(simnet.Route{})
 			time.Sleep(5 * time.Second)
 		}
+		simtest.WantEqual(t, w.Log.String(), "")
+	})
+}
+
+// The network drops large packets, so each connection to the node times out at the element. The client warns within 25
+// heartbeats and then about once in 100, also if the node has two names. The stream goes on when the network is mended.
+func TestStallIsLogged(t *testing.T) {
+	const stall = 250 * time.Second
+	warning := regexp.MustCompile(`time=(\S+) level=WARN msg=".* keep timing out" peer=left:1 reason=".*timeout"`)
+	for _, seed := range []string{"left:1", "alias-of-left:1"} {
+		t.Run(seed, func(t *testing.T) {
+			simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+				start := time.Now()
+				sink, producer := simtest.NewSink[string](t, w.Node(t, "left"), 1)
+				w.Config.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
+					conn, err := w.Dialer("client")(ctx, "left:1")
+					return narrowConn{conn, start.Add(stall)}, err
+				}
+				reader := simtest.NewReader(t, w.Client(t, "client", seed), producer, casty.PeerTimeout(2*stall))
+				large := simtest.Put(t, sink, strings.Repeat("x", 4000))
+				go sink.Complete(t.Context())
+				simtest.Takes(t, stall, stall+5*time.Second, func() { reader.Gets(large...) })
+				reader.Ends(nil)
+
+				synctest.Wait()
+				warnings := warning.FindAllStringSubmatch(w.Log.String(), -1)
+				simtest.WantEqual(t, len(warnings), 3, w.Log)
+				simtest.WantEqual(t, strings.Count(w.Log.String(), "\n"), 3, w.Log) // and nothing else
+				if first := must(time.Parse(time.RFC3339, warnings[0][1])).Sub(start); first > 25*time.Second {
+					t.Errorf("the first warning comes after %v", first)
+				}
+			})
+		})
+	}
+}
+
+// A narrowConn receives nothing more after a large packet, like TCP on a path whose MTU is too small.
+type narrowConn struct {
+	net.Conn
+	mended time.Time // from then on, large packets get through
+}
+
+func (c narrowConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 1400 && time.Now().Before(c.mended) {
+		_, err := io.Copy(io.Discard, c.Conn) // until the deadline of this Read
+		return 0, cmp.Or(err, io.EOF)
+	}
+	return n, err
+}
+
+// A process that has been suspended sees one timeout for each of its peers, as this node does.
+func TestOneTimeoutIsNotLogged(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		w.Node(t, "left")
+		w.Config.Logger = slog.New(slog.DiscardHandler) // the clients warn that their seed does not answer
+		for i := range 10 {
+			w.Client(t, fmt.Sprint("client", i), "left:1")
+		}
+		w.Disconnect("left")
+		time.Sleep(2 * time.Minute)
+		synctest.Wait()
 		simtest.WantEqual(t, w.Log.String(), "")
 	})
 }
