@@ -219,6 +219,24 @@ func TestOneTimeoutIsNotLogged(t *testing.T) {
 	})
 }
 
+// After two timeouts, a connection that Close gives up is not taken for the third.
+func TestCloseIsNotATimeout(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		idle := simtest.Spawn(t, w.Node(t, "left"), "idle", simtest.Idle[[]byte])
+		client := w.Client(t, "client", "left:1")
+		for range 2 {
+			w.Lose(simnet.Route{To: "client"})
+			time.Sleep(10 * time.Second)
+		}
+		w.Set(simnet.Conditions{Rate: 1000, Segment: 100})
+		idle.Tell(client, make([]byte, 10_000)) // takes longer to send than Close waits
+		w.Close(t, client)
+		synctest.Wait()
+		w.WantLogged(t, `peer=left:1 reason="system closed"`)
+		simtest.WantEqual(t, strings.Count(w.Log.String(), "keep timing out"), 0, w.Log)
+	})
+}
+
 // Loops that overlap get one warning, unless their elements are acknowledged on arrival anyway.
 func TestLoopsShareASource(t *testing.T) {
 	all := func(ctx context.Context, source *casty.SourceRef[int]) {
