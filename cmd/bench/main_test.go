@@ -17,7 +17,7 @@ func TestMeasurements(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for _, args := range [][]string{
-		{"stream"}, {"-gob", "stream"}, {"-window=4", "-size=10", "stream"}, {"-window=200", "messages"}, {"-window=1", "messages"},
+		{"stream"}, {"-gob", "stream"}, {"-window=4", "-size=10", "stream"}, {"messages"}, {"-window=1", "messages"},
 		{"-streams=10", "slowest"}, {"-streams=3", "-size=10", "gap"}, {"-streams=10", "memory"}, {"-size=1000", "full"},
 		{"-streams=3", "-size=1024", "-period=1s", "shares"},
 	} {
