@@ -228,6 +228,17 @@ func wantRefused[M any](t *testing.T, there, from *casty.System, message M, text
 	}
 }
 
+func TestNilBigIntArrivesAsZero(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, producer := simtest.NewSink[*big.Int](t, left, 1)
+		simtest.Put(t, sink, nil)
+		go sink.Complete(t.Context())
+		if got, err := simtest.Consume(t, right, producer); err != nil || len(got) != 1 || got[0].String() != "0" {
+			t.Errorf("got %v, %v, want [0]", got, err)
+		}
+	})
+}
+
 // The error about an element that cannot be sent says which one it is, and why in a user's words.
 func TestUnsendableElement(t *testing.T) {
 	simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
