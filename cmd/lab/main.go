@@ -13,13 +13,13 @@
 //	scenarios.go  runs in which something happens by itself
 //	code.go       finds the code that belongs to a message
 //	source.go     finds the package's source
-//	page.html     the page
+//	page.html     the page, which includes page.css and page.js
 package main
 
 import (
 	"bytes"
 	"context"
-	_ "embed"
+	"embed"
 	"flag"
 	"fmt"
 	"html/template"
@@ -72,10 +72,10 @@ func serve(ctx context.Context, address string, out io.Writer) error {
 	return nil
 }
 
-//go:embed page.html
-var pageSource string
+//go:embed page.html page.css page.js
+var pageFiles embed.FS
 
-var page = template.Must(template.New("page").Parse(pageSource))
+var page = template.Must(template.ParseFS(pageFiles, "page.html", "page.css", "page.js"))
 
 func (l *lab) handler() http.Handler {
 	mux := http.NewServeMux()
