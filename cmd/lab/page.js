@@ -8,12 +8,14 @@ const buttons = {}, keys = {}
 let shortcuts = true
 function addButton(name, label, key, description, onclick = () => press(name)) {
   const b = make('button', { onclick }, label, make('kbd', {}, key == ' ' ? 'space' : key))
+  b.addEventListener('click', e => e.detail && b.blur()) // after a click with the mouse, space still pauses
   b.setAttribute('aria-keyshortcuts', key == ' ' ? 'Space' : key)
   if (description) b.setAttribute('aria-label', description)
-  return buttons[name] = keys[key] = b
+  buttons[name] = keys[key] = b
+  return b
 }
 async function press(name) {
-  const answer = await fetch('/press?button=' + encodeURIComponent(name), { method: 'POST' }).catch(() => null)
+  const answer = await fetch('press?button=' + encodeURIComponent(name), { method: 'POST' }).catch(() => null)
   $('#error').textContent = !answer ? 'The lab does not answer.' : answer.ok ? '' : await answer.text()
 }
 Scenarios.forEach((s, i) => $('#scenarios').append(addButton(s.Name, s.Title, String(i + 1))))
@@ -25,9 +27,17 @@ for (const { Group, Name, Label, Key } of Controls) {
   else if (Name.endsWith('+')) row.lastChild.append(addButton(Name, '+', Key, description))
   else row.append(addButton(Name, Label, Key))
 }
-$('#scenarios').append(addButton('keys', 'Keyboard shortcuts', '?', '', () => shortcuts = buttons.keys.ariaPressed != 'true'))
+$('#scenarios').append(addButton('keys', 'Keyboard shortcuts', '?', '', () => {
+  shortcuts = !shortcuts
+  buttons.keys.ariaPressed = shortcuts
+}))
+// buttonFor returns the button of a key event. French digits need Shift, but work without it, too.
+function buttonFor(e) {
+  const bare = !e.shiftKey && !e.getModifierState('AltGraph')
+  return keys[e.key.toLowerCase()] ?? (bare ? keys[e.code.replace('Digit', '')] : null)
+}
 addEventListener('keydown', e => {
-  const b = keys[e.key]
+  const b = buttonFor(e)
   if (!b || !shortcuts && b != buttons.keys || e.ctrlKey || e.altKey || e.metaKey || e.key == ' ' && e.target.tagName == 'BUTTON') return
   e.preventDefault()
   if (!e.repeat) b.click()
@@ -42,49 +52,97 @@ function showButtons() {
 
 // ---- Messages
 
-// A row is an event with the text that is shown, and its fate: held, told, delivered or lost.
+// A row is an event with the text that is shown, and its fate: held, told, delivered, lost or unknown.
 let rows = [], lastID = -1, selected
 const list = $('#messages ol')
+
+// The list follows new messages until it is scrolled up, and again when it is scrolled down to its end.
+let following = true
+let lastTop = 0 // the list's position when it was last looked at
+let inputTimer // is set for a moment after input
+const pixelsBelow = () => list.scrollHeight - list.scrollTop - list.clientHeight
+const isAtEnd = () => pixelsBelow() < 2 // the heights are rounded
+
+function noteScrolling() {
+  const moved = list.scrollTop - lastTop
+  lastTop = list.scrollTop
+  if (moved < 0 && !isAtEnd()) following = false // a list that gets taller moves up too, but stays at its end
+  if (moved > 1 && pixelsBelow() < list.clientHeight) following = true // near is enough, as the end moves on while you scroll to it
+}
+function follow() {
+  if (following && !inputTimer) list.scrollTop = list.scrollHeight
+  lastTop = list.scrollTop
+}
+// In Firefox, following or removing rows would undo a scroll that has just begun. So both wait a moment after input.
+function waitForScrolling() {
+  clearTimeout(inputTimer)
+  inputTimer = setTimeout(() => {
+    inputTimer = null
+    noteScrolling()
+    follow()
+  }, 500)
+}
+list.addEventListener('pointerdown', waitForScrolling)
+list.addEventListener('keydown', e => buttonFor(e) || waitForScrolling())
+// The wheel counts even if the list has not moved, because its scroll may have been undone already.
+list.addEventListener('wheel', e => {
+  if (e.ctrlKey) return // it zooms
+  noteScrolling()
+  if (e.deltaY < 0 && list.scrollTop > 0) following = false
+  if (e.deltaY > 0 && isAtEnd()) following = true
+  waitForScrolling()
+}, { passive: true })
 
 function textOf(e) {
   const show = v => typeof v == 'string' ? `"${v}"` : !Array.isArray(v) ? v : v.length > 2 ? `[${v[0]} … ${v.at(-1)}]` : `[${v.join(' ')}]`
   return e.Type + '{' + Object.entries(e.Message).filter(([name, v]) => name != 'Consumer' && v != null).map(([name, v]) => `${name}: ${show(v)}`).join(', ') + '}'
 }
 function take(e) {
-  if (lastID >= 0 && e.ID > lastID + 1) add({ At: e.At, text: `${e.ID - lastID - 1} events are missing` })
+  if (e.ID <= lastID) return // a new connection repeats the events
+  if (lastID >= 0 && e.ID > lastID + 1) {
+    rows.forEach(r => (r.fate == 'held' || r.fate == 'told') && become(r, 'unknown'))
+    add({ At: e.At, text: `${e.ID - lastID - 1} events are missing` })
+  }
   lastID = e.ID
   if (e.What == 'closed') rows.forEach(r => r.fate == 'told' && r.Reader == e.Reader && become(r, 'lost'))
   if (!e.Type) return add({ ...e, text: e.Text })
 
-  const text = textOf(e), sameWay = r => r.Type && r.Reader == e.Reader && r.ToProducer == e.ToProducer
+  const text = textOf(e)
+  const sameWay = r => r.Type && r.Reader == e.Reader && r.ToProducer == e.ToProducer
   const is = fate => r => r.fate == fate && sameWay(r) && r.text == text
   // Equal messages can be on their way at once, and then the earliest arrives first.
   let row = e.What == 'told' ? rows.findLast(is('held')) : e.What == 'delivered' ? rows.find(is('told')) ?? rows.findLast(is('lost')) : null
   if (e.What == 'delivered') // messages do not overtake each other, so those before it are lost
     rows.forEach(r => r.fate == 'told' && r.ID < row?.ID && sameWay(r) && become(r, 'lost'))
-  const isHeartbeat = r => r.Type == 'StreamElement' && !r.Message.Elements, previous = rows.findLast(r => sameWay(r) && !isHeartbeat(r))
+  const isHeartbeat = r => r.Type == 'StreamElement' && !r.Message.Elements
+  const previous = rows.findLast(r => sameWay(r) && !isHeartbeat(r))
   if (!row && e.Message.Elements && previous?.Type == e.Type && previous.Message.Seq == e.Message.Seq && previous.fate != 'delivered') // it could not be sent
     row = Object.assign(previous, { Message: e.Message, text, times: previous.times + 1 })
-  row ? become(row, e.What) : row = add({ ...e, text, fate: e.What, times: 1 })
+  if (row) become(row, e.What)
+  else row = add({ ...e, text, fate: e.What, times: 1 })
   if (!selected || e.What == 'told' && state.Paused) select(row) // follow single steps
 }
 function add(row) {
   rows.push(row)
-  if (rows.length > 200) rows.shift().li.remove()
-  row.li = list.appendChild(make('li', { onclick: () => row.Type && select(row) }))
+  while (rows.length > (following && !inputTimer ? 200 : 1000)) rows.shift().li.remove()
+  row.li = list.appendChild(make('li'))
+  row.li.onclick = row.li.onmousedown = () => row.Type && select(row) // the row may move before the button is released
   return show(row)
 }
 function become(row, fate) { row.fate = fate; row.changed = performance.now(); return show(row) }
 function show(row) {
   const ends = /Completed|Failed|Finished|Refused/.test(row.Type)
   row.li.className = `row ${row.fate ?? 'note'} ${row.ToProducer ? 'up' : ''} ${ends ? 'end' : ''}`
-  const head = { held: '', told: '', lost: '✕' }[row.fate] ?? (row.ToProducer ? '◀' : '▶')
+  const head = { held: '', told: '', lost: '✕', unknown: '?' }[row.fate] ?? (row.ToProducer ? '◀' : '▶')
   const lane = make('div', { className: 'lane' }, make('span', { title: row.text }, row.text + (row.times > 1 ? ' ×' + row.times : '')), row.Type ? make('i', {}, head) : '')
   row.li.replaceChildren(make('span', {}, row.At.toFixed(1)), lane, make('span', {}, row.Type ? row.Reader : ''))
   return row
 }
 list.addEventListener('keydown', e => {
-  const messages = rows.filter(r => r.Type), i = messages.indexOf(selected) + ({ ArrowUp: -1, ArrowDown: 1 }[e.key] ?? NaN)
+  const messages = rows.filter(r => r.Type)
+  const at = messages.indexOf(selected)
+  const last = messages.length - 1
+  const i = { ArrowUp: at < 0 ? last : at - 1, ArrowDown: at < 0 ? last : at + 1, End: last }[e.key]
   if (!messages[i]) return
   e.preventDefault()
   select(messages[i])
@@ -99,11 +157,12 @@ function select(row) {
   row.li.ariaCurrent = true
   const code = Code?.[row.Type]
   if (!code) return $('#code').replaceChildren(make('h2', {}, row.text), make('p', {}, `The package’s source code was not found: ${CodeError}`))
-  // If a function creates the message in order to send it at once, it is on the stack. Otherwise, the message was created earlier.
-  const senders = [s => row.Lines?.includes(s.Line), s => !s.Argument, () => true].map(f => code.Senders.filter(f)).find(found => found.length)
+  // If a function creates the message in order to send it at once, it is on the stack. Otherwise, the message was created earlier,
+  // by the first function that can: the other one for StreamFailed needs an element that cannot be encoded.
+  const sender = code.Senders.find(s => row.Lines?.includes(s.Line)) ?? code.Senders.find(s => !s.Argument) ?? code.Senders[0]
   const [from, to] = row.ToProducer ? [row.Reader, 'the producer'] : ['the producer', row.Reader]
   $('#code').replaceChildren(make('h2', {}, row.text), make('p', {}, flow(code.Rule)),
-    ...senders.flatMap(s => excerpt(s, `Created by ${from} in `, true)), ...code.Receiver.flatMap(r => excerpt(r, `Received by ${to} in `)))
+    ...excerpt(sender, `Created by ${from} in `, true), ...code.Receiver.flatMap(r => excerpt(r, `Received by ${to} in `)))
   $('#code').scrollTop = 0
 }
 const flow = comment => comment.trim().replace(/(\S)\n(?=\S)/g, '$1 ') // joins the lines of each paragraph
@@ -203,31 +262,56 @@ function showScenario() {
   $('#story-title').textContent = scenario?.Title ?? 'What you see'
   $('#legend').hidden = scenario
   $('#story ol').replaceChildren(...(scenario?.Hints ?? []).map(hint => make('li', {}, hint)))
-  if ($('#verdict').textContent != state.Verdict) $('#verdict').textContent = state.Verdict
+}
+function showVerdict() {
+  if ($('#verdict').textContent == state.Verdict) return
+  $('#verdict').textContent = state.Verdict
+  $('#story').scrollTop = 0 // in a low window, you may have scrolled to the last hint
+}
+function showNewRun() {
+  rows = []
+  lastID = -1
+  selected = null
+  following = true
+  list.replaceChildren()
+  showScenario()
+}
+function showMessages() {
+  state.Events?.forEach(take)
+  const killed = state.Readers.filter(c => c.Fate == 'killed').map(c => c.Name)
+  for (const r of rows) {
+    if (killed.includes(r.Reader) && (r.fate == 'told' || r.fate == 'held' && r.ToProducer)) become(r, 'lost')
+  }
+  $('#messages').classList.toggle('many', state.Readers.length > 1)
+}
+function update(message) {
+  const run = state?.Run
+  state = JSON.parse(message.data)
+  if (state.Run != run) showNewRun()
+  noteScrolling()
+  showMessages()
+  showButtons()
+  showPath()
+  showCounter()
+  showVerdict()
+  follow()
 }
 let source
 function connect() {
   source?.close()
   if (document.hidden) return // a page that nobody sees needs no updates
-  source = new EventSource('/events')
-  let first = true
-  source.onmessage = message => {
-    const run = state?.Run
-    state = JSON.parse(message.data)
-    if (first || state.Run != run) {
-      rows = []; lastID = -1; selected = null
-      list.replaceChildren()
-    }
-    first = false
-    const atBottom = list.scrollHeight - list.scrollTop - list.clientHeight < 60
-    state.Events?.forEach(take)
-    for (const r of rows) if (r.fate == 'told' && state.Readers.some(c => c.Name == r.Reader && c.Fate == 'killed')) become(r, 'lost')
-    $('#messages').classList.toggle('many', state.Readers.length > 1)
-    if (atBottom) list.scrollTop = list.scrollHeight
-    showButtons(); showPath(); showCounter(); showScenario()
+  source = new EventSource('events')
+  source.onmessage = update
+  source.onopen = () => $('#error').textContent = ''
+  source.onerror = () => {
+    $('#error').textContent = 'The lab does not answer.'
+    if (source.readyState == EventSource.CLOSED) setTimeout(connect, 1000) // the browser gives up after a proxy's error
   }
-  source.onerror = () => { $('#error').textContent = 'The lab does not answer.'; first = true }
 }
 document.addEventListener('visibilitychange', connect)
-addEventListener('resize', () => state && showPath())
+addEventListener('resize', () => {
+  noteScrolling()
+  follow()
+  if (state) showPath()
+})
 connect()
