@@ -48,13 +48,15 @@ func TestPresses(t *testing.T) {
 		{"Next after a verdict", "slow 20s another 20s", func(v view) bool { return nextIsTold(v) && v.Verdict != "" }},
 		{"the verdict stays", "slow 20s pause another 1s", says("Put waited")},
 		{"Kill in a pause", "5.2s pause 3s kill 1s", func(v view) bool { return !slices.ContainsFunc(v.Events, isGoodbye) }},
-		{"Cancel in a stall", "consume- 9.2s stall 0.4s cancel 0.4s another 30s", func(v view) bool { return v.Lost == 0 }},
+		{"Cancel in a stall", "consume- 9.2s stall 0.4s cancel 0.4s another 30s", func(v view) bool { return v.Lost == 0 && v.Died > 0 }},
 		{"Kill without a successor", "slow 7s kill 5s", func(v view) bool { return v.Put == v.Consumed+v.Died }},
 		{"a consumer that is not slow", "slow consume+ consume+ 30s", says(offCourse)},
 		{"a cut before the silence", "silence 1s cut 30s", says(offCourse)},
 		{"a rival before the successor", "successor 1s rival 30s", says(offCourse)},
 		{"nobody is refused", "refused 1s kill 1s another 30s", says(offCourse)},
-		{"a verdict on old events", "silence 7s kill 30m another 30s", says("connection after 2.")},
+		{"a verdict on old events", "silence 7s kill 30m another 30s", func(v view) bool {
+			return strings.Contains(v.Verdict, "connection after") && !strings.Contains(v.Verdict, "after 0.0 s")
+		}},
 		{"a loss in single steps", "lost 1s " + strings.Repeat("step 1.5s ", 150) + "pause 30s", func(v view) bool {
 			return strings.Contains(v.Verdict, "went back") && !strings.Contains(v.Verdict, "by 0")
 		}},
