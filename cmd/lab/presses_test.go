@@ -51,6 +51,7 @@ func TestPresses(t *testing.T) {
 		{"Cancel in a stall", "consume- 9.2s stall 0.4s cancel 0.4s another 30s", func(v view) bool { return v.Lost == 0 && v.Died > 0 }},
 		{"Kill without a successor", "slow 7s kill 5s", func(v view) bool { return v.Put == v.Consumed+v.Died }},
 		{"a consumer that is not slow", "slow consume+ consume+ 30s", says(offCourse)},
+		{"Cancel after the last Put", "acknowledgement 0.3s stall 0.3s cancel 30s", func(v view) bool { return v.Ending }},
 		{"a cut before the silence", "silence 1s cut 30s", says(offCourse)},
 		{"a rival before the successor", "successor 1s rival 30s", says(offCourse)},
 		{"nobody is refused", "refused 1s kill 1s another 30s", says(offCourse)},
