@@ -6,9 +6,10 @@ let state // of the run, as the lab has sent it last
 
 const buttons = {}, keys = {}
 let shortcuts = true
+let mouseFocus // the button that the mouse has given the focus to
 function addButton(name, label, key, description, onclick = () => press(name)) {
   const b = make('button', { onclick }, label, make('kbd', {}, key == ' ' ? 'space' : key))
-  b.addEventListener('click', e => e.detail && b.blur()) // after a click with the mouse, space still pauses
+  b.onmousedown = () => mouseFocus = b
   b.setAttribute('aria-keyshortcuts', key == ' ' ? 'Space' : key)
   if (description) b.setAttribute('aria-label', description)
   buttons[name] = keys[key] = b
@@ -37,8 +38,10 @@ function buttonFor(e) {
   return keys[e.key.toLowerCase()] ?? (bare ? keys[e.code.replace('Digit', '')] : null)
 }
 addEventListener('keydown', e => {
+  if (e.key == 'Tab') mouseFocus = null
   const b = buttonFor(e)
-  if (!b || !shortcuts && b != buttons.keys || e.ctrlKey || e.altKey || e.metaKey || e.key == ' ' && e.target.tagName == 'BUTTON') return
+  if (!b || !shortcuts && b != buttons.keys || e.ctrlKey || e.altKey || e.metaKey) return
+  if (e.key == ' ' && e.target.tagName == 'BUTTON' && e.target != mouseFocus) return // space presses a button that Tab has reached
   e.preventDefault()
   if (!e.repeat) b.click()
 })
@@ -59,6 +62,7 @@ const list = $('#messages ol')
 // The list follows new messages until it is scrolled up, and again when it is scrolled down to its end.
 let following = true
 let lastTop = 0 // the list's position when it was last looked at
+let grown = 0 // pixels added since the input began
 let inputTimer // is set for a moment after input
 const pixelsBelow = () => list.scrollHeight - list.scrollTop - list.clientHeight
 const isAtEnd = () => pixelsBelow() < 2 // the heights are rounded
@@ -67,7 +71,7 @@ function noteScrolling() {
   const moved = list.scrollTop - lastTop
   lastTop = list.scrollTop
   if (moved < 0 && !isAtEnd()) following = false // a list that gets taller moves up too, but stays at its end
-  if (moved > 1 && pixelsBelow() < list.clientHeight) following = true // near is enough, as the end moves on while you scroll to it
+  if (moved > 1 && pixelsBelow() < 30 + grown) following = true // the end moves on while you scroll to it
 }
 function follow() {
   if (following && !inputTimer) list.scrollTop = list.scrollHeight
@@ -75,6 +79,7 @@ function follow() {
 }
 // In Firefox, following or removing rows would undo a scroll that has just begun. So both wait a moment after input.
 function waitForScrolling() {
+  if (!inputTimer) grown = 0
   clearTimeout(inputTimer)
   inputTimer = setTimeout(() => {
     inputTimer = null
@@ -83,6 +88,12 @@ function waitForScrolling() {
   }, 500)
 }
 list.addEventListener('pointerdown', waitForScrolling)
+// A scrollbar that is being dragged does not reach the rows that arrive meanwhile, so releasing it at the bottom counts as the end.
+list.addEventListener('mouseup', e => {
+  if (e.target != list || e.offsetY < list.clientHeight - 5) return
+  following = true
+  list.scrollTop = list.scrollHeight
+})
 list.addEventListener('keydown', e => buttonFor(e) || waitForScrolling())
 // The wheel counts even if the list has not moved, because its scroll may have been undone already.
 list.addEventListener('wheel', e => {
@@ -124,6 +135,7 @@ function take(e) {
 }
 function add(row) {
   rows.push(row)
+  grown += 22 // a row's height
   while (rows.length > (following && !inputTimer ? 200 : 1000)) rows.shift().li.remove()
   row.li = list.appendChild(make('li'))
   row.li.onclick = row.li.onmousedown = () => row.Type && select(row) // the row may move before the button is released
@@ -275,6 +287,7 @@ function showNewRun() {
   following = true
   list.replaceChildren()
   showScenario()
+  $('#story').scrollTop = 0
 }
 function showMessages() {
   state.Events?.forEach(take)
