@@ -69,6 +69,11 @@ func testWheel(t *testing.T, b *browser) {
 	if after := b.value(place); after != before {
 		t.Errorf("the list was %v, and is now %v", before, after)
 	}
+	b.value("list.scrollTop += 40") // as the browser does, before it tells the page of the wheel
+	b.waitForMessages()
+	if b.value(newestIsVisible) != false {
+		t.Error("a short scroll down has jumped to the end")
+	}
 	b.mouse("list", wheel(10000))
 	for _, height := range []int{760, 900, 650} {
 		b.resize(1280, height)

@@ -71,7 +71,8 @@ function noteScrolling() {
   const moved = list.scrollTop - lastTop
   lastTop = list.scrollTop
   if (moved < 0 && !isAtEnd()) following = false // a list that gets taller moves up too, but stays at its end
-  if (moved > 1 && pixelsBelow() < 30 + grown) following = true // the end moves on while you scroll to it
+  const near = Math.min(30 + grown, list.clientHeight) // the end moves on while you scroll to it
+  if (moved > 1 && pixelsBelow() < near) following = true
 }
 function follow() {
   if (following && !inputTimer) list.scrollTop = list.scrollHeight
