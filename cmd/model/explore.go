@@ -29,8 +29,8 @@ func (g *graph) add(s *state, parent uint32) uint32 {
 // A verdict is what an exploration has found.
 type verdict struct {
 	states   int
-	depth    int    // no property is violated within so many steps from the start
-	complete bool   // nor after any number of steps
+	depth    int    // no property other than stuck is violated within so many steps from the start
+	complete bool   // every state has been visited
 	violates string // the property that is violated, and how; empty if there is none
 	example  []step // a shortest way to the violation
 	took     time.Duration
