@@ -3,9 +3,11 @@ package simtest_test
 // Corner cases of TLS: which configs and certificates are accepted, and callbacks that must not let a stranger in.
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"testing"
 	"time"
 
@@ -248,6 +250,38 @@ func TestClientCAsComeBeforeRootCAs(t *testing.T) {
 			w.Client(t, "client", seed) // ends the test if Connect fails
 		}
 	})
+}
+
+// A callback may wait for a store of certificates that does not answer. Connect and Close cancel its context.
+func TestCallbackThatWaitsForItsContext(t *testing.T) {
+	fetch := func(ctx context.Context) (*tls.Certificate, error) {
+		select {
+		case <-ctx.Done():
+		case <-time.After(10 * time.Minute):
+		}
+		return nil, errors.New("the store does not answer")
+	}
+	for name, change := range map[string]func(*tls.Config){
+		"in the client": func(cfg *tls.Config) {
+			cfg.GetClientCertificate = func(i *tls.CertificateRequestInfo) (*tls.Certificate, error) { return fetch(i.Context()) }
+		},
+		"in the node": func(cfg *tls.Config) {
+			cfg.GetCertificate = func(i *tls.ClientHelloInfo) (*tls.Certificate, error) { return fetch(i.Context()) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+				w.UseTLS("left")
+				change(w.Config.TLS)
+				node := w.Node(t, "left")
+				simtest.Takes(t, 5*time.Second, 6*time.Second, func() {
+					_, err := casty.Connect(simtest.Within(t, 5*time.Second), w.ConfigFor("client", []string{"left:1"}))
+					simtest.WantError(t, err, context.DeadlineExceeded)
+				})
+				w.Close(t, node) // checks how long that takes
+			})
+		})
+	}
 }
 
 // The zone of an IPv6 address is not part of the name that the certificate must have.
