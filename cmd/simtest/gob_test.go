@@ -228,12 +228,23 @@ func wantRefused[M any](t *testing.T, there, from *casty.System, message M, text
 	}
 }
 
-func TestNilBigIntArrivesAsZero(t *testing.T) {
+func TestNilBigNumberArrivesAsZero(t *testing.T) {
+	t.Run("Int", wantZeroForNil[*big.Int])
+	t.Run("Rat", wantZeroForNil[*big.Rat])
+	t.Run("Float", wantZeroForNil[*big.Float])
+}
+
+type bigNumber interface {
+	*big.Int | *big.Rat | *big.Float
+	Sign() int
+}
+
+func wantZeroForNil[N bigNumber](t *testing.T) {
 	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
-		sink, producer := simtest.NewSink[*big.Int](t, left, 1)
+		sink, producer := simtest.NewSink[N](t, left, 1)
 		simtest.Put(t, sink, nil)
 		go sink.Complete(t.Context())
-		if got, err := simtest.Consume(t, right, producer); err != nil || len(got) != 1 || got[0].String() != "0" {
+		if got, err := simtest.Consume(t, right, producer); err != nil || len(got) != 1 || got[0].Sign() != 0 {
 			t.Errorf("got %v, %v, want [0]", got, err)
 		}
 	})
