@@ -82,6 +82,37 @@ func testWheel(t *testing.T, b *browser) {
 	}
 }
 
+// zoom zooms all pages as Ctrl and + do. The DevTools protocol has no method for that, but the page of the settings has.
+func (b *browser) zoom(factor float64) {
+	b.t.Helper()
+	page := b.session
+	b.session = b.settings
+	b.until("the settings are open", "'settingsPrivate' in chrome")
+	b.value(fmt.Sprintf("chrome.settingsPrivate.setDefaultZoom(%v)", factor))
+	b.session = page
+	b.until("the page is zoomed", fmt.Sprintf("Math.abs(devicePixelRatio - %v) < 0.01", factor))
+}
+
+func testZoom(t *testing.T, b *browser) {
+	b.openBusy(t, 1280, 800)
+	defer b.zoom(1)
+	for _, factor := range []float64{0.9, 1, 1.1, 1} { // at 1.1, the layout is narrow
+		b.zoom(factor)
+		b.waitForMessages()
+		b.until("the list still follows", "following && isAtEnd()")
+	}
+	b.key(" ")
+	b.until("both actors are held", "document.querySelectorAll('li.held').length == 2")
+	b.value("list.onscrollend = () => window.scrolled = true; list.scrollTop -= 300")
+	b.until("the list is scrolled up", "window.scrolled")
+	b.zoom(1.1)
+	b.key(" ")
+	b.waitForMessages()
+	if b.value("following || isAtEnd()") != false {
+		t.Error("zooming has thrown the list to its end")
+	}
+}
+
 func testSizes(t *testing.T, b *browser) {
 	b.openBusy(t, 1366, 650)
 	b.screenshot("low")
