@@ -6,10 +6,10 @@ package main
 //
 // Two more rules make single steps look like the stream at full speed:
 //
-//   - A heartbeat is not held if it comes right after a step. An actor's next heartbeat becomes due while the actor is
-//     held, so it would otherwise send one heartbeat after another, and seldom get to its mailbox.
-//   - A consumer that is half as fast as the producer uses only every second turn, and hands the others on, unless
-//     Put waits already. Otherwise both loops would go at the same speed, and there would be no back pressure.
+//   - A heartbeat is not held if a step has just released a goroutine. An actor's next heartbeat becomes due while the
+//     actor is held, so it would otherwise send one heartbeat after another, and seldom get to its mailbox.
+//   - A consumer that is half as fast as the producer uses only every second turn, and hands the others on, until
+//     Put waits or the stream is ended. Otherwise both loops would go at one speed, without back pressure.
 
 import (
 	"context"
