@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -277,5 +278,40 @@ func TestMessagesEndsAfterDone(t *testing.T) {
 		})
 		<-started
 		system.Close()
+	}
+}
+
+// A behavior leaves a worker on its mailbox, which competes with the system for the unread messages. Close returns
+// whichever of them gets the last one, and those that the worker does not get are dead letters. This test needs two
+// processors to fail, so it does not use InBubble. That is safe, as no timer fires.
+func TestCloseWhileAWorkerReadsTheMailbox(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
+	const messages = 2000 // so many that the worker wakes up before they are gone
+	for range 50 {
+		synctest.Test(t, func(t *testing.T) {
+			system := casty.NewSystem(casty.Config{Mailbox: messages, Logger: slog.New(slog.DiscardHandler)})
+			var read atomic.Uint64
+			pool := simtest.Spawn(t, system, "pool", func(self *casty.Actor[int]) {
+				mailbox, done := self.Mailbox(), self.Done()
+				go func() {
+					<-done
+					for {
+						select {
+						case <-mailbox:
+							read.Add(1)
+						default:
+							return
+						}
+					}
+				}()
+				<-done
+			})
+			for n := range messages {
+				pool.Tell(system, n)
+			}
+			system.Close() // if this hangs, synctest reports a deadlock
+			synctest.Wait()
+			simtest.WantEqual(t, read.Load()+system.DeadLetters(), messages, "messages that were read or counted")
+		})
 	}
 }
