@@ -279,3 +279,39 @@ func TestLoopsShareASource(t *testing.T) {
 		})
 	}
 }
+
+// A handle prints as its name. If fmt read its fields instead, that would be a data race, and could crash the process.
+func TestHandlesCanBePrintedWhileInUse(t *testing.T) {
+	simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, producer := simtest.NewSink[int](t, left, 1)
+		source := simtest.NewSource(t, right, "consumer", producer)
+		actors := make(chan *casty.Actor[int])
+		simtest.Spawn(t, right, "idle", func(self *casty.Actor[int]) {
+			actors <- self
+			<-self.Done()
+		})
+		actor, completed := <-actors, simtest.PutAll(t, sink, 10)
+		leftName, rightName := "casty://casty@"+left.Address(), "casty://casty@"+right.Address()
+		for _, err := range source.All(t.Context()) {
+			simtest.NoError(t, err)
+			wantPrinted(t, left, leftName)
+			wantPrinted(t, right, rightName)
+			wantPrinted(t, actor, rightName+"/idle")
+			wantPrinted(t, producer, leftName+"/producer")
+			wantPrinted(t, sink, "sink of "+leftName+"/producer")
+			wantPrinted(t, source, "source of "+leftName+"/producer")
+		}
+		simtest.NoError(t, <-completed)
+	})
+}
+
+// wantPrinted checks how fmt and slog print a handle.
+func wantPrinted(t *testing.T, handle any, want string) {
+	t.Helper()
+	for _, verb := range []string{"%v", "%+v", "%s"} {
+		simtest.WantEqual(t, fmt.Sprintf(verb, handle), want, "for ", verb)
+	}
+	var logged strings.Builder
+	slog.New(slog.NewTextHandler(&logged, nil)).Info("", "handle", handle)
+	simtest.WantEqual(t, strings.Contains(logged.String(), want), true, "for the log ", &logged)
+}
