@@ -1,8 +1,8 @@
 // Package simtest helps to test casty. It runs systems on a simulated network in simulated time, and has actors,
 // streams and checks for such tests. [RunScenario] runs a stream under random faults; promises.go says what it checks.
 //
-// The promises of casty are tested in casty_test.go, at the top of the repository. The test files here hold the corner
-// cases, one file for each topic.
+// The main promises of casty are tested in casty_test.go, at the top of the repository. The test files here hold the
+// corner cases, one file for each topic.
 package simtest
 
 import (
