@@ -236,6 +236,7 @@ func TestProducerAndLoopWaitWithoutALimit(t *testing.T) {
 		deserted, gone := simtest.NewStream(t, b, b, 0)
 		gone.Gets(simtest.Put(t, deserted, 0)...)
 		casty.Stop(b, gone.Consumer)
+		<-gone.Consumer.Watch(t.Context(), b) // until it has stopped, it could still acknowledge the end
 		results := []<-chan error{simtest.PutAll(t, unread, 1), simtest.PutAll(t, deserted, 0)}
 		quiet, r := simtest.NewStream(t, c, c, 0)
 		time.AfterFunc(59*time.Minute, func() { quiet.Put(t.Context(), 0) })
