@@ -281,8 +281,8 @@ func TestMessagesEndsAfterDone(t *testing.T) {
 	}
 }
 
-// A behavior leaves a worker on its mailbox, which competes with the system for the unread messages. Close returns
-// whichever of them gets the last one, and those that the worker does not get are dead letters. This test needs two
+// A behavior leaves a worker on its mailbox, which competes with the system for the unread messages. Close does not
+// hang if the worker gets the last one, and those that the worker does not get are dead letters. This test needs two
 // processors to fail, so it does not use InBubble. That is safe, as no timer fires.
 func TestCloseWhileAWorkerReadsTheMailbox(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4))
