@@ -209,6 +209,17 @@ func TestRefOfAnotherSystemReachesNobody(t *testing.T) {
 	})
 }
 
+// Two systems in one process do not share their actors, so the error must not blame the process.
+func TestErrorForAnotherSystemInTheSameProcess(t *testing.T) {
+	simtest.InBubble(t, func(t *testing.T) {
+		one, other := casty.NewSystem(casty.Config{}), casty.NewSystem(casty.Config{})
+		defer one.Close()
+		defer other.Close()
+		_, err := simtest.Ask(t.Context(), one, simtest.Spawn(t, other, "echo", simtest.Echo[int]), 1)
+		simtest.WantError(t, err, casty.ErrUnreachable, "not in this system")
+	})
+}
+
 // NewSystem and Window cannot return an error, so they replace a value that makes no sense.
 func TestBadSettingsAreReplaced(t *testing.T) {
 	simtest.InBubble(t, func(t *testing.T) {
