@@ -1,14 +1,16 @@
 package simtest_test
 
-// Corner cases of discovery: many services, and nodes that come and go.
+// Corner cases of discovery: many services or clients, and nodes that come and go.
 
 import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -54,6 +56,52 @@ func TestTooManyServices(t *testing.T) {
 		now := casty.Lookup(client, simtest.Landmarks).Instances
 		simtest.WantEqual(t, slices.Contains(now, listed[0]), false, "is listed")
 		simtest.WantEqual(t, strings.Count(w.Log.String(), "too many services"), 1, "warnings")
+	})
+}
+
+// A countingConn counts the bytes in both directions.
+type countingConn struct {
+	net.Conn
+	bytes *atomic.Int64
+}
+
+func (c countingConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.bytes.Add(int64(n))
+	return n, err
+}
+
+func (c countingConn) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	c.bytes.Add(int64(n))
+	return n, err
+}
+
+// The README advises that many devices be clients. Each has an idle stream to a hub here, and the first is measured.
+func TestIdleTrafficOfAClientDoesNotGrowWithTheirNumber(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		var bytes atomic.Int64
+		bytesInTenSeconds := func() int64 {
+			time.Sleep(2250 * time.Millisecond) // lets the greetings end; both counts then begin between two heartbeats
+			bytes.Store(0)
+			time.Sleep(10 * time.Second)
+			return bytes.Load()
+		}
+		hub := w.Node(t, "hub")
+		w.Config.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+			conn, err := w.Dialer("first")(ctx, address)
+			return countingConn{conn, &bytes}, err
+		}
+		simtest.NewStream(t, w.Client(t, "first", "hub:1"), hub, 0)
+		alone := bytesInTenSeconds()
+
+		w.Config.Dial = nil
+		for n := range 30 {
+			simtest.NewStream(t, w.Client(t, fmt.Sprint("other", n), "hub:1"), hub, 0)
+		}
+		if withOthers := bytesInTenSeconds(); alone == 0 || withOthers > alone+alone/10 {
+			t.Errorf("the client's connection carries %d bytes when it is alone, and %d beside 30 others", alone, withOthers)
+		}
 	})
 }
 
