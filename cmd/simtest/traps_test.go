@@ -3,10 +3,12 @@ package simtest_test
 // The traps that the docs warn of. Where the docs give advice, the test also shows that it works.
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -87,14 +89,17 @@ func TestLongOutageAfterTheEndHasArrived(t *testing.T) {
 	}
 }
 
-// A receiver that exits during a short outage at the end leaves Complete waiting, unless it waits for its consumer.
+// A receiver that exits or stops its consumer during a short outage at the end leaves Complete waiting, unless it first
+// waits for the consumer.
 func TestOutageWhenTheLoopEnds(t *testing.T) {
 	for _, c := range []struct {
-		name    string
-		watches bool
+		name           string
+		watches, exits bool
 	}{
-		{"exits at once", false},
-		{"watches its consumer", true},
+		{"exits at once", false, true},
+		{"stops its consumer at once", false, false},
+		{"watches its consumer and exits", true, true},
+		{"watches its consumer and stops it", true, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
@@ -107,7 +112,11 @@ func TestOutageWhenTheLoopEnds(t *testing.T) {
 				if c.watches {
 					<-r.Consumer.Watch(context.Background(), right)
 				}
-				w.Close(t, right)
+				if c.exits {
+					w.Close(t, right)
+				} else {
+					casty.Stop(right, r.Consumer)
+				}
 				time.Sleep(time.Minute)
 				simtest.WantEqual(t, len(completed) > 0, c.watches, "for whether Complete has returned")
 				if c.watches {
@@ -136,6 +145,47 @@ func TestOutageWhenTheLoopBreaks(t *testing.T) {
 		w.Close(t, right)
 		simtest.NewReader(t, left, producer).Gets(1)
 	})
+}
+
+// Even with KeepOpen, a receiver that dies loses what its iterations have left in a buffer, and Complete returns nil.
+// One that flushes in each iteration loses nothing, not even the letter that it has yet to flush when it dies.
+func TestWorkLeftInABuffer(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		flushes bool
+		want    string
+	}{
+		{"never flushes", false, "cd"},
+		{"flushes in each iteration", true, "abcd"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			simtest.AcrossTheNetwork(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+				sink, producer := simtest.NewSink[byte](t, left, 4)
+				simtest.Put(t, sink, []byte("abcd")...)
+				source := simtest.NewSource(t, right, "consumer", producer, casty.KeepOpen())
+				var file strings.Builder
+				buffer := bufio.NewWriter(&file)
+				for letter, err := range source.All(t.Context()) {
+					simtest.NoError(t, err)
+					simtest.NoError(t, buffer.WriteByte(letter))
+					if letter == 'c' {
+						time.Sleep(2 * time.Second) // until a and b are acknowledged
+						w.Disconnect("right")       // to the sender, this is a death
+						break
+					}
+					if c.flushes {
+						simtest.NoError(t, buffer.Flush())
+					}
+				}
+				completed := make(chan error, 1)
+				go func() { completed <- sink.Complete(t.Context()) }()
+				rest, err := simtest.Consume(t, left, producer, casty.KeepOpen())
+				simtest.NoError(t, err)
+				simtest.NoError(t, <-completed)
+				simtest.WantEqual(t, file.String()+string(rest), c.want)
+			})
+		})
+	}
 }
 
 // An actor can handle a message after its Ask has timed out.
