@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -102,6 +103,42 @@ func TestBatchesShrink(t *testing.T) {
 		synctest.Wait()
 		simtest.WantEqual(t, slices.Equal(slices.Concat(batches...), elements), true, "the logged elements are those put")
 		simtest.WantEqual(t, len(batches) >= 40, true, "most large elements travel alone")
+	})
+}
+
+// A block is encoded as that many bytes.
+type block int
+
+const smallBlock, largeBlock block = 1, 32 * kib
+
+var largeBlocksEncoded atomic.Int64
+
+func (b block) GobEncode() ([]byte, error) {
+	if b == largeBlock {
+		largeBlocksEncoded.Add(1)
+	}
+	return make([]byte, b), nil
+}
+
+func (b *block) GobDecode(data []byte) error {
+	*b = block(len(data))
+	return nil
+}
+
+// A batch that turns out to be too large has been encoded in vain, while the connection's heartbeats had to wait.
+// The worst case is a batch that begins with the first large element. Batches double from 1, so one begins at 1023
+// if their maximum is any power of two.
+func TestFewLargeElementsAreEncodedInVain(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		largeBlocksEncoded.Store(0)
+		small, large := slices.Repeat([]block{smallBlock}, 1023), slices.Repeat([]block{largeBlock}, 1024)
+		elements := slices.Concat(small, large)
+		sink, producer := simtest.NewSink[block](t, left, len(elements))
+		simtest.Put(t, sink, elements...)
+		simtest.NewReader(t, right, producer, casty.Window(len(elements))).Gets(elements...)
+		if inVain := int(largeBlocksEncoded.Load()) - len(large); inVain > 2*128 {
+			t.Errorf("%d large elements were encoded in vain, want at most two batches of 128", inVain)
+		}
 	})
 }
 
