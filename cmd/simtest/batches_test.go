@@ -136,8 +136,8 @@ func TestFewLargeElementsAreEncodedInVain(t *testing.T) {
 		sink, producer := simtest.NewSink[block](t, left, len(elements))
 		simtest.Put(t, sink, elements...)
 		simtest.NewReader(t, right, producer, casty.Window(len(elements))).Gets(elements...)
-		if inVain := int(largeBlocksEncoded.Load()) - len(large); inVain > 2*128 {
-			t.Errorf("%d large elements were encoded in vain, want at most two batches of 128", inVain)
+		if inVain := int(largeBlocksEncoded.Load()) - len(large); inVain <= 0 || inVain > 2*128 {
+			t.Errorf("%d large elements were encoded in vain, want some, but at most two batches of 128", inVain)
 		}
 	})
 }
