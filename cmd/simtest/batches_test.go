@@ -142,6 +142,41 @@ func TestFewLargeElementsAreEncodedInVain(t *testing.T) {
 	})
 }
 
+// takeBatches plays a consumer by hand, so that it sees each message. It subscribes, takes everything before a position,
+// and leaves. It returns the lengths of the batches.
+func takeBatches(t *testing.T, in *casty.System, producer simtest.ProducerRef[int], until uint64) (lengths []int) {
+	me, messages := simtest.Recorder[casty.StreamConsumerMsg[int]](t, in, "consumer")
+	producer.Tell(in, casty.Subscribe[int]{Consumer: me})
+	producer.Tell(in, casty.StreamDemand[int]{Consumer: me, Demand: until})
+	for received := uint64(0); received < until; {
+		if m, ok := (<-messages).(casty.StreamElement[int]); ok && len(m.Elements) > 0 {
+			lengths, received = append(lengths, len(m.Elements)), m.Seq+uint64(len(m.Elements))
+		}
+	}
+	producer.Tell(in, casty.Unsubscribe[int]{Consumer: me, Received: until})
+	return lengths
+}
+
+// Short batches would give a slow loop over Batches fewer elements at once.
+func TestLocalBatchesMayBeLong(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		node := w.Node(t, "node")
+		sink, producer := simtest.NewSink[int](t, node, 4096)
+		simtest.Put(t, sink, simtest.UpTo(4096)...)
+		simtest.WantEqual(t, slices.Max(takeBatches(t, node, producer, 4096)), 1024)
+	})
+}
+
+// A remote successor neither inherits long batches, which could be encoded in vain, nor starts again from one element.
+func TestRemoteSuccessorGetsBatchesOf128(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		sink, producer := simtest.NewSink[int](t, left, 4096)
+		simtest.Put(t, sink, simtest.UpTo(4096)...)
+		takeBatches(t, left, producer, 2048)
+		simtest.WantEqual(t, takeBatches(t, right, producer, 2048+512), []int{128, 128, 128, 128})
+	})
+}
+
 // The default window does not grow for large elements, even if they follow a trickle.
 func TestWindowOfLargeElements(t *testing.T) {
 	simtest.Everywhere(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
