@@ -285,6 +285,32 @@ func TestNextListingHasTheNextProducer(t *testing.T) {
 	})
 }
 
+// A producer is unlisted during an outage, and again when its stream has been acknowledged. A slow loop that keeps
+// reading gets every element.
+func TestLoopGoesOnWhenItsProducerIsUnlisted(t *testing.T) {
+	simtest.BetweenNodes(t, func(t *testing.T, w *simtest.World, left, right *casty.System) {
+		key := casty.NewServiceKey[casty.StreamProducerMsg[int]]("numbers")
+		sink, r := simtest.NewStream(t, left, right, 4)
+		readSlowly := func(element int, wantListed bool) {
+			time.Sleep(10 * time.Second)
+			simtest.WantEqual(t, len(casty.Lookup(right, key).Instances) > 0, wantListed, "is listed before element ", element)
+			r.Gets(element)
+		}
+		simtest.NoError(t, casty.Register(left, key, r.Producer))
+		simtest.Put(t, sink, 0, 1)
+		readSlowly(0, true)
+
+		w.CutAll(15 * time.Second)
+		readSlowly(1, false)
+		simtest.Put(t, sink, 2, 3)
+		readSlowly(2, true) // the outage is over
+
+		simtest.NoError(t, sink.Complete(t.Context()))
+		readSlowly(3, false)
+		r.Ends(nil)
+	})
+}
+
 // A connWithoutDeadlines is like a connection through SSH.
 type connWithoutDeadlines struct{ net.Conn }
 
