@@ -9,10 +9,13 @@ import (
 	"crypto/x509/pkix"
 	"errors"
 	"fmt"
+	"io"
 	"math/big"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 )
 
@@ -51,6 +54,15 @@ func writeCertificates(dir string, names []string, out *console) error {
 		out.print(fmt.Sprintf("-tls-ca %s -tls-cert %s -tls-key %s", caFile, file, keyFile))
 	}
 	return nil
+}
+
+// warnOfPorts warns of each name that has a colon and is no IP address. Such a name is not refused, as a client can use it.
+func warnOfPorts(names []string, stderr io.Writer) {
+	for _, name := range names {
+		if _, err := netip.ParseAddr(name); err != nil && strings.Contains(name, ":") {
+			fmt.Fprintf(stderr, "pipeline: only a client can use the name %q: a node needs its host, without a port or brackets\n", name)
+		}
+	}
 }
 
 func certificateFiles(dir, name string) (certificate, key string) {

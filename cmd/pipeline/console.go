@@ -79,9 +79,7 @@ func shorten(text string, most int) string {
 
 // count returns a number with its noun, as in "1 node" and "3 nodes".
 func count(n int, noun string) string {
-	if n != 1 && noun == "anomaly" {
-		noun = "anomalies"
-	} else if n != 1 {
+	if n != 1 {
 		noun += "s"
 	}
 	return fmt.Sprint(n, " ", noun)
