@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"casty"
+	"casty/cmd/simnet"
 	"casty/cmd/simtest"
 )
 
@@ -412,4 +413,50 @@ func TestUndecodableElementWithKeepOpen(t *testing.T) {
 		r.Ends(casty.ErrUnsendable)
 		simtest.WantError(t, sink.Complete(simtest.Within(t, time.Minute)), casty.ErrUnsendable)
 	})
+}
+
+// A mapper tells a reducer its counts, and then tells a coordinator that it is done. The coordinator's message reaches
+// the reducer first, although it was sent later. The mapper's own messages stay in order.
+func TestAnotherSenderOvertakes(t *testing.T) {
+	simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+		mapper := w.Node(t, "mapper")
+		counts, got := simtest.Recorder[string](t, w.Node(t, "reducer", "mapper:1"), "counts")
+		relay := simtest.Spawn(t, w.Node(t, "coordinator", "mapper:1"), "relay", func(self *casty.Actor[string]) {
+			for msg := range self.Messages() {
+				counts.Tell(self, msg)
+			}
+		})
+		time.Sleep(3 * time.Second) // until all are connected
+
+		slow := simnet.Route{From: "mapper", To: "reducer"}
+		w.Stall(slow)
+		counts.Tell(mapper, "one")
+		counts.Tell(mapper, "two")
+		relay.Tell(mapper, "done")
+		synctest.Wait() // until the coordinator has passed it on
+		w.Resume(slow)
+		simtest.WantEqual(t, []string{<-got, <-got, <-got}, []string{"done", "one", "two"})
+	})
+}
+
+// Two workers wait for three nodes. If the quick one leaves as soon as its own call has returned, the slow one waits in
+// vain. If it stays, both calls return.
+func TestWaitForMembersIsNoBarrier(t *testing.T) {
+	for _, leaves := range []bool{true, false} {
+		simtest.Simulate(t, func(t *testing.T, w *simtest.World) {
+			w.Node(t, "seed")
+			quick, slow := w.Node(t, "quick", "seed:1"), w.Node(t, "slow", "seed:1")
+			simtest.NoError(t, casty.WaitForMembers(t.Context(), quick, 3))
+			if leaves {
+				w.Close(t, quick)
+			}
+			time.Sleep(100 * time.Millisecond) // a real process can be that late
+			err := casty.WaitForMembers(simtest.Within(t, time.Minute), slow, 3)
+			if leaves {
+				simtest.WantError(t, err, context.DeadlineExceeded, "only 2 known")
+			} else {
+				simtest.NoError(t, err)
+			}
+		})
+	}
 }
