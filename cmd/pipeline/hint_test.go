@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"casty/cmd/simnet"
 	"casty/cmd/simtest"
 )
 
@@ -16,28 +17,41 @@ func TestClientThatLacksASensorGivesAHint(t *testing.T) {
 	client.stdout.await(t, "client   waits: check the nodes; if a sensor has finished, lower -producers")
 }
 
-// The cluster has two sensors, which take 20 seconds. A client that wants three gives up after a minute.
+// The cluster has two sensors, which take 20 seconds. If the network stalls, a client that has given up is still
+// closing its system when the hint is due.
 func TestWhenTheHintIsGiven(t *testing.T) {
 	for _, test := range []struct {
-		name    string
-		sensors int
-		want    []time.Duration
+		name             string
+		sensors          int
+		patience         time.Duration
+		stall, interrupt time.Duration // when these happen, if at all
+		want             []time.Duration
 	}{
-		{"once, if a sensor is missing", 3, []time.Duration{3 * time.Second}},
-		{"never, if the client is receiving", 2, nil},
+		{name: "once, if a sensor is missing", sensors: 3, patience: time.Minute, want: []time.Duration{3 * time.Second}},
+		{name: "never, if the client is receiving", sensors: 2, patience: time.Minute},
+		{name: "never after an interruption", sensors: 3, patience: time.Minute, stall: time.Second, interrupt: 2 * time.Second},
+		{name: "never after its patience has ended", sensors: 3, patience: 2 * time.Second, stall: time.Second},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			simtest.InBubble(t, func(t *testing.T) {
-				client, started := startCluster(t, 20, 20).client("client", test.sensors), time.Now()
-				client.hint = "a hint"
+				cluster, ctx, started := startCluster(t, 20, 20), t.Context(), time.Now()
+				if test.stall > 0 {
+					time.AfterFunc(test.stall, func() { cluster.network.Stall(simnet.Route{To: "client"}) })
+				}
+				if test.interrupt > 0 {
+					ctx = simtest.Within(t, test.interrupt)
+				}
+				client := cluster.client("client", test.sensors)
+				client.start, client.hint = test.patience, "a hint"
 				var times []time.Duration
 				client.out.w = watcher(func(text string) {
 					if strings.Contains(text, client.hint) {
 						times = append(times, time.Since(started))
 					}
 				})
-				_, err := client.run(t.Context())
+				_, err := client.run(ctx)
 				simtest.WantEqual(t, err == nil, test.sensors == 2, "for whether the client succeeds: ", err)
+				simtest.WantEqual(t, time.Since(started) > silent, true, "for whether it still runs when the hint is due")
 				simtest.WantEqual(t, times, test.want)
 			})
 		})
